@@ -148,7 +148,7 @@ const STARTING: [&str; 2] = ["not yet ready", "caches not synchronized"];
 fn verdict(status: &Status) -> DryRunVerdict {
     let message = status.message.clone();
     // A patch that does not apply gets 422 too, but names no field.
-    let names_fields = (status.details.as_ref()).is_some_and(|it| !it.causes.is_empty());
+    let names_fields = status.details.as_ref().is_some_and(|it| !it.causes.is_empty());
     let is_of_plugin =
         message.contains(" is forbidden: ") && !message.contains(" is forbidden: User ");
     match status.code {

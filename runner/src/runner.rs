@@ -182,14 +182,14 @@ impl Runner {
     }
 
     fn existing_etcd(&self, location: &EtcdLocation) -> Result<Option<EtcdStore>, Failure> {
-        (self.etcd).existing(location, &|store, id| self.recall(store, id))
+        self.etcd.existing(location, &|store, id| self.recall(store, id))
     }
 
     /// Like [`etcd`](Self::etcd), but creates a missing journal.
     pub fn etcd_or_create(&self) -> Result<Option<EtcdStore>, Failure> {
         match &self.location {
             Some(JournalLocation::Etcd(location)) => {
-                (self.etcd).created(location, &|store, id| self.recall(store, id)).map(Some)
+                self.etcd.created(location, &|store, id| self.recall(store, id)).map(Some)
             }
             Some(JournalLocation::Folder(_)) | None => Ok(None),
         }

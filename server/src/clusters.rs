@@ -271,7 +271,7 @@ impl KnownCluster {
         let now = self.now();
         let calendar = self.calendar.as_ref().filter(|one| !one.has_only_blackouts())?;
         // The step that waits may not fit into the rest of an open window.
-        let schedule = (self.open.as_ref()).map(|run| RunSchedule::of(&run.watched.view));
+        let schedule = self.open.as_ref().map(|run| RunSchedule::of(&run.watched.view));
         let chosen = schedule.and_then(|schedule| schedule.next_placement(now));
         let window = chosen.map(|placement| placement.window);
         Some((calendar, window.or_else(|| calendar.first_from(now).ok())?))

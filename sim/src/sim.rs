@@ -240,7 +240,7 @@ impl Sim {
         }
         if self.registries.is_none() || upstream(self.store()).ends_with(LOCAL_QUERY) {
             server.updates = Some(self.serve_updates_apart(&mut ingress).await?);
-            (self.updates_apart).store(self.registries.is_none(), Ordering::Release);
+            self.updates_apart.store(self.registries.is_none(), Ordering::Release);
         }
         server.ingress = Some(ingress);
         Ok(server)

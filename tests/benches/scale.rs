@@ -46,7 +46,7 @@ fn cluster(nodes: usize, pods: usize) -> Result<HeavyCluster> {
     let responses = std::mem::take(&mut cluster.link().responses);
     let plain: usize = responses.iter().map(|it| it.plain_bytes).sum();
     let sent: usize = responses.iter().map(|it| it.sent_bytes).sum();
-    let of_pods = (responses.iter()).filter(|it| it.uri.starts_with("/api/v1/pods?"));
+    let of_pods = responses.iter().filter(|it| it.uri.starts_with("/api/v1/pods?"));
     let each = of_pods.map(|it| it.plain_bytes).sum::<usize>() / pods;
     println!(
         "{nodes} nodes, {pods} pods of {} kB: a plan reads {} MB in {} requests, sent as {} kB",
@@ -83,5 +83,5 @@ fn watch(cluster: &HeavyCluster) -> Result<()> {
 /// Since the last call.
 fn has_listed_nodes(cluster: &HeavyCluster) -> bool {
     let responses = std::mem::take(&mut cluster.link().responses);
-    (responses.iter()).any(|it| it.uri.starts_with("/api/v1/nodes?"))
+    responses.iter().any(|it| it.uri.starts_with("/api/v1/nodes?"))
 }

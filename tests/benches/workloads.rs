@@ -44,7 +44,8 @@ fn main() -> Result<()> {
     let cluster = HeavyCluster::start(machine()?, NODES, PODS)?;
     let (step, peak) = first_list(&cluster)?;
     let responses = std::mem::take(&mut cluster.link().responses);
-    let pages: Vec<_> = (responses.iter())
+    let pages: Vec<_> = responses
+        .iter()
         .filter(|it| it.uri.starts_with("/api/v1/pods?") && it.uri.contains("Succeeded"))
         .collect();
     let plain: usize = pages.iter().map(|it| it.plain_bytes).sum();

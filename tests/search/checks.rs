@@ -339,6 +339,6 @@ fn reason_of(violation: &str) -> String {
 
 /// The disruption is then still under way, and its hooks must stay in force.
 fn is_hosted_api_stopped(sim: &Sim) -> bool {
-    let server = (sim.store()).get(&DEPLOYMENTS, Some("clusters-shop"), "kube-apiserver");
+    let server = sim.store().get(&DEPLOYMENTS, Some("clusters-shop"), "kube-apiserver");
     server.is_some_and(|it| it["spec"]["replicas"] == 0)
 }

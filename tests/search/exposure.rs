@@ -46,7 +46,7 @@ pub(super) fn has_draining_node(sim: &Sim) -> bool {
         let annotations = &node["metadata"]["annotations"];
         let drain = |key| &annotations[format!("machineconfiguration.openshift.io/{key}")];
         let mut conditions = node["status"]["conditions"].as_array().into_iter().flatten();
-        (drain("desiredDrain").as_str()).is_some_and(|it| it.starts_with("drain-"))
+        drain("desiredDrain").as_str().is_some_and(|it| it.starts_with("drain-"))
             && drain("desiredDrain") != drain("lastAppliedDrain")
             && conditions.any(|it| it["type"] == "Ready" && it["status"] == "True")
     })

@@ -451,7 +451,7 @@ impl Play {
     async fn reschedule(&mut self, run: &OpenRun, cluster: usize) {
         self.pass(AFTER_LAST_COMMAND).await;
         if let Some(day) = self.day_to_black_out()
-            && (self.steer("reschedule", run, &["--blackout", &blackout(day)])).await
+            && self.steer("reschedule", run, &["--blackout", &blackout(day)]).await
         {
             self.blackouts.push(day);
             let hours = self.setting.hours(&self.blackouts);

@@ -211,7 +211,7 @@ impl Play {
     /// The open run of a cluster in the desk's journal.
     pub(super) fn open_run(&self, cluster: usize) -> Option<&OpenRun> {
         let id = self.clusters[cluster].sim.cluster_id();
-        (self.open_runs()).rfind(|run| run.cluster.as_deref() == Some(id))
+        self.open_runs().rfind(|run| run.cluster.as_deref() == Some(id))
     }
 
     pub(super) fn open_runs(&self) -> impl DoubleEndedIterator<Item = &OpenRun> {
@@ -225,7 +225,7 @@ impl Play {
 
     pub(super) fn processes_on(&self, machine: usize) -> impl Iterator<Item = &Arc<Process>> {
         let machine = &self.machines[machine];
-        (self.processes.iter()).filter(|it| it.is_alive() && Arc::ptr_eq(&it.machine, machine))
+        self.processes.iter().filter(|it| it.is_alive() && Arc::ptr_eq(&it.machine, machine))
     }
 
     pub(super) fn has_worker(&self, machine: usize) -> bool {
@@ -234,7 +234,7 @@ impl Play {
 
     /// A command in the foreground may have taken the place of a server that was killed.
     pub(super) fn has_server(&self) -> bool {
-        (self.processes_on(self.desk)).any(|it| it.is_server && it.has_worker())
+        self.processes_on(self.desk).any(|it| it.is_server && it.has_worker())
     }
 
     /// Types a command at the desk.

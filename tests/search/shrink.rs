@@ -25,8 +25,7 @@ fn simpler(story: &Story) -> Vec<Story> {
     let mut add = |applies: bool, change: &dyn Fn(&mut Story)| {
         let mut candidate = story.clone();
         change(&mut candidate);
-        let is_possible =
-            (candidate.events.iter()).all(|(_, deed)| fits(*deed, &candidate.setting));
+        let is_possible = candidate.events.iter().all(|(_, deed)| fits(*deed, &candidate.setting));
         if applies && is_possible {
             all.push(candidate);
         }

@@ -254,7 +254,7 @@ impl Story {
     }
 
     pub(super) fn has_follower(&self) -> bool {
-        (self.events.iter()).any(|(_, deed)| matches!(deed, Deed::Follow(..)))
+        self.events.iter().any(|(_, deed)| matches!(deed, Deed::Follow(..)))
     }
 
     /// The story plays with a second run. From the laptop that has the first, that run is stopped by

@@ -35,7 +35,7 @@ impl LocalUse {
     /// Refuses probes and hooks that would send credentials unencrypted.
     pub fn check_transport(&self, allowed: &PlainHttp) -> Result<(), String> {
         self.check_probes(allowed).map_err(|why| format!("probes: {why}"))?;
-        (self.hooks.iter()).try_for_each(|hooks| hooks.check_transport(allowed))
+        self.hooks.iter().try_for_each(|hooks| hooks.check_transport(allowed))
     }
 
     /// The same for the probes alone.

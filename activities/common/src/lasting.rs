@@ -195,7 +195,9 @@ fn operation(operation: &Value) -> Option<ObjectChange> {
     }
     let is_item = |key: &str| key == "-" || key.starts_with('[') || key.parse::<usize>().is_ok();
     let keys: Vec<&str> = operation["path"].as_str()?.split('/').skip(1).collect();
-    let path: Vec<String> = (keys.iter().take_while(|key| !is_item(key)))
+    let path: Vec<String> = keys
+        .iter()
+        .take_while(|key| !is_item(key))
         .map(|key| key.replace("~1", "/").replace("~0", "~"))
         .collect();
     let value = (path.len() == keys.len()).then(|| operation["value"].clone());

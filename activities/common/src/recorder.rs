@@ -267,7 +267,7 @@ impl Recorder {
         if is_settled {
             known.earlier_cordon = state.cordoned_at;
         }
-        state.cordoned_at = (state.cordoned_at).filter(|at| Some(*at) != known.earlier_cordon);
+        state.cordoned_at = state.cordoned_at.filter(|at| Some(*at) != known.earlier_cordon);
         let has_moved = (&state.boot, &state.config) != (&known.state.boot, &known.state.config);
         let was_settled = known.state.stage == NodeStage::Settled;
         if state.target.is_some() && state.target != known.state.target {

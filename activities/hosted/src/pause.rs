@@ -196,9 +196,13 @@ impl ClusterActivity for SetHostedPause {
         let name = &self.cluster.name;
         let namespace = Some(name.namespace.as_str());
         let found = match &self.pool {
-            Some(pool) => (management.get::<NodePool>(namespace, pool).await?)
+            Some(pool) => management
+                .get::<NodePool>(namespace, pool)
+                .await?
                 .map(|pool| (pool.spec.paused_until, pool.metadata)),
-            None => (management.get::<HostedCluster>(namespace, &name.name).await?)
+            None => management
+                .get::<HostedCluster>(namespace, &name.name)
+                .await?
                 .map(|hosted| (hosted.spec.paused_until, hosted.metadata)),
         };
         let changed = found.filter(|(until, _)| *until != self.until);

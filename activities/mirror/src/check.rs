@@ -167,13 +167,13 @@ impl CheckCopy {
 
 /// Images that the release's own policy would refuse to pull.
 fn unsigned(found: &ReleaseImages) -> Option<String> {
-    let signed: Vec<&Digest> = (found.images.iter().filter_map(|it| it.signs.as_ref())).collect();
+    let signed: Vec<&Digest> = found.images.iter().filter_map(|it| it.signs.as_ref()).collect();
     let lacking = found.images.iter().filter(|it| {
         // A node checks the entry of a list that it pulls.
         let pulled = it.manifests.get(1..).filter(|entries| !entries.is_empty());
         it.signs.is_none()
             && found.payload.needs_signature(&it.image.repository)
-            && !(pulled.unwrap_or(&it.manifests).iter()).all(|one| signed.contains(&one))
+            && !pulled.unwrap_or(&it.manifests).iter().all(|one| signed.contains(&one))
     });
     let tags: Vec<&str> = lacking.map(|it| it.tag.as_str()).collect();
     (!tags.is_empty()).then(|| {
@@ -191,6 +191,6 @@ fn truncated(source: &Source<'_>, found: &ReleaseImages) -> Option<String> {
     let (disk, _) = source.disk.as_ref()?;
     let files = files_of(&found.images).into_iter();
     let wrong = files.filter(|(digest, size)| disk.size(digest) != Some(*size));
-    let wrong: Vec<_> = (wrong.map(|it| disk.file(&it.0).display().to_string())).collect();
+    let wrong: Vec<_> = wrong.map(|it| disk.file(&it.0).display().to_string()).collect();
     (!wrong.is_empty()).then(|| format!("missing or damaged: {}; {AGAIN}", and_more(&wrong, 5)))
 }

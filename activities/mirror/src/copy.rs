@@ -204,7 +204,7 @@ impl ClusterActivity for CheckPush {
 
     fn requests(&self) -> Vec<String> {
         let repositories = [&self.registry.components, &self.registry.releases];
-        (repositories.map(|it| format!("START and cancel an upload to {it}"))).to_vec()
+        repositories.map(|it| format!("START and cancel an upload to {it}")).to_vec()
     }
 
     fn assumed(&self) -> Option<()> {

@@ -162,7 +162,7 @@ fn parse_index(bytes: &[u8]) -> Result<DiskIndex, String> {
         return Err(format!("must name 1 to {MIRROR_RELEASES} releases"));
     }
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
-    if (index.channel.iter()).any(|channel| !channel.as_str().chars().all(is_plain)) {
+    if index.channel.iter().any(|channel| !channel.as_str().chars().all(is_plain)) {
         return Err("has an invalid channel".to_owned());
     }
     Ok(index)

@@ -47,7 +47,7 @@ fn literal(mut message: &[u8], may_inflate: bool) -> Option<Vec<u8>> {
                     _ => return None,
                 };
                 let mut inner = Vec::new();
-                (reader.take(MAX_SIGNATURE_BYTES).read_to_end(&mut inner)).ok()?;
+                reader.take(MAX_SIGNATURE_BYTES).read_to_end(&mut inner).ok()?;
                 return literal(&inner, false);
             }
             // A format, a file name with its length, and a date come first.

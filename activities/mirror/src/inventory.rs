@@ -73,7 +73,7 @@ impl<'a> Source<'a> {
 
     async fn manifest(&self, image: &Image) -> Result<Manifest, ActivityError> {
         let Some((disk, _)) = &self.disk else {
-            let found = (self.registries).manifest(&image.repository, image.digest.as_str());
+            let found = self.registries.manifest(&image.repository, image.digest.as_str());
             return found.await?.ok_or_else(|| absent(image));
         };
         let parsed = Manifest::parse(&disk.read(&image.digest)?);
@@ -127,7 +127,7 @@ impl<'a> Source<'a> {
         let mut files = Files::new();
         for manifest in &all {
             files.insert(manifest.digest.clone(), manifest.size);
-            files.extend((manifest.blobs.iter()).map(|blob| (blob.digest.clone(), blob.size)));
+            files.extend(manifest.blobs.iter().map(|blob| (blob.digest.clone(), blob.size)));
         }
         Ok(TaggedImage {
             image,

@@ -123,7 +123,7 @@ pub(crate) async fn copy(
     let scratch = dir.map(prepare).transpose();
     let scratch = scratch.map_err(|error| unwritable(&place, &error))?;
     // On Linux this adds to the system's CAs, which oc's option would replace.
-    let authority = (transfer.access.ca_file.as_ref()).map(|file| ("SSL_CERT_FILE", file.into()));
+    let authority = transfer.access.ca_file.as_ref().map(|file| ("SSL_CERT_FILE", file.into()));
     let program = Program {
         name: OC,
         arguments: &arguments(transfer, batch, &place),
@@ -173,7 +173,7 @@ async fn run(
 fn arguments(transfer: &Transfer, batch: &Batch, scratch: &Path) -> Vec<String> {
     let mut words = Vec::from(["image", "mirror", "--keep-manifest-list=true"].map(str::to_owned));
     let access = &transfer.access;
-    words.extend((access.auth_file.iter()).map(|file| format!("--registry-config={file}")));
+    words.extend(access.auth_file.iter().map(|file| format!("--registry-config={file}")));
     let authority = access.ca_file.iter().filter(|_| !cfg!(target_os = "linux"));
     words.extend(authority.map(|file| format!("--certificate-authority={file}")));
     words.extend(batch.is_repair.then(|| "--force=true".to_owned()));
@@ -198,7 +198,7 @@ fn arguments(transfer: &Transfer, batch: &Batch, scratch: &Path) -> Vec<String> 
 
 /// Quotes oc's first errors. The query of an address may be a signed permit, so it is left out.
 fn failure(end: &ProgramEnd) -> ActivityError {
-    let errors = (end.output.lines()).filter_map(|line| line.strip_prefix("error: "));
+    let errors = end.output.lines().filter_map(|line| line.strip_prefix("error: "));
     let errors: Vec<String> = errors
         .take(2)
         .map(|line| {

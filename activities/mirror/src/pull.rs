@@ -110,7 +110,7 @@ impl ClusterActivity for PullRelease {
             let why = refusal.map(|it| format!("{}: {}", it.reason, it.message));
             refused_since = why.as_ref().and(refused_since.or(Some(cx.now())));
             let why = why.or_else(|| pod.status.message.clone());
-            let unplaced = (pod.status.conditions.iter()).find(|it| it.kind == "PodScheduled");
+            let unplaced = pod.status.conditions.iter().find(|it| it.kind == "PodScheduled");
             let unplaced = unplaced.filter(|_| pod.spec.node_name.is_none());
             let why = why.or_else(|| unplaced.map(|it| it.explanation().to_owned()));
             let why = why.unwrap_or_else(|| "its pod has not run".to_owned());

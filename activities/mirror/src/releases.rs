@@ -90,9 +90,8 @@ impl PathQuery {
             let version: ClusterVersion = cluster.must_get(None, "version").await?;
             let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
             own.clone_from(&version.spec.channel);
-            judged.extend(
-                (version.recommended()).filter_map(|it| it.version.parse::<Version>().ok()),
-            );
+            judged
+                .extend(version.recommended().filter_map(|it| it.version.parse::<Version>().ok()));
             (present(&version)?, architecture(&version, &nodes))
         };
         let channel = self.channel.clone();
@@ -146,7 +145,7 @@ impl PathQuery {
         let next = |after: &Version, fits: &dyn Fn(&Version) -> bool| {
             let offers = graph.successors(after).into_iter().filter(|offer| {
                 after == from && allowed.judged.contains(&offer.release.version)
-                    || (offer.risks.iter()).all(|risk| allowed.accepted.contains(&risk.name))
+                    || offer.risks.iter().all(|risk| allowed.accepted.contains(&risk.name))
             });
             offers.map(|it| it.release).find(|it| fits(&it.version))
         };
@@ -294,7 +293,7 @@ mod tests {
         };
         let query = json!({"to": to.parse::<MirrorTarget>()?, "accepted_risks": accepted});
         let query: PathQuery = serde_json::from_value(query).unwrap();
-        let titles: Vec<_> = (query.resolve(&read)?.releases.iter().map(Release::title)).collect();
+        let titles: Vec<_> = query.resolve(&read)?.releases.iter().map(Release::title).collect();
         Ok(titles.join(" "))
     }
 

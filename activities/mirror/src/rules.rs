@@ -105,7 +105,7 @@ impl FindRules {
             mirrors.retain(|mirror| mirror != to);
             mirrors.insert(0, to.clone());
             let mut rule = json!({"source": source, "mirrors": mirrors});
-            let same = (present.all().chain(by_tag)).filter(|it| it.source == source.as_str());
+            let same = present.all().chain(by_tag).filter(|it| it.source == source.as_str());
             let is_blocked = same.map(|it| it.mirror_source_policy == NEVER).max();
             if is_blocked.unwrap_or_else(|| present.is_source_blocked(source)) {
                 rule["mirrorSourcePolicy"] = NEVER.into();
@@ -120,7 +120,7 @@ impl FindRules {
         let new = self.routes.iter().filter(|route| {
             let (source, _) = route;
             !is_in_effect(route, present, by_tag)
-                && (present.all().chain(by_tag)).all(|rule| rule.source != source.as_str())
+                && present.all().chain(by_tag).all(|rule| rule.source != source.as_str())
         });
         let line = |(source, _): &Route| {
             let wider = by_tag.iter().find(|rule| source.is_within(&rule.source))?;
@@ -219,10 +219,10 @@ fn shared_with_tags(
     present: &MirrorRules,
     by_tag: &[MirrorRule],
 ) -> Option<String> {
-    let changed = (by_tag.iter()).filter(|it| rules.iter().any(|rule| rule["source"] == it.source));
+    let changed = by_tag.iter().filter(|it| rules.iter().any(|rule| rule["source"] == it.source));
     let mut pairs = changed.flat_map(|it| it.mirrors.iter().map(move |to| (&it.source, to)));
     let (source, to) = pairs.find(|(source, to)| {
-        (present.all()).any(|rule| rule.source == **source && rule.mirrors.contains(to))
+        present.all().any(|rule| rule.source == **source && rule.mirrors.contains(to))
     })?;
     Some(format!("{source} has the mirror {to} both by tag and by digest"))
 }
@@ -450,7 +450,7 @@ impl AwaitRules {
 
     pub fn time(&self) -> Spread {
         let node = if self.drains { Spread::POD_ROLLOUT.times(3) } else { Spread::POD_RESTART };
-        (self.rollout).unwrap_or(Spread::RECONCILE.plus(node.times(self.turns.into())))
+        self.rollout.unwrap_or(Spread::RECONCILE.plus(node.times(self.turns.into())))
     }
 }
 

@@ -129,11 +129,11 @@ impl ClusterActivity for SealDisk {
             let found = source.inventory(&release.image).await?;
             files.extend(files_of(&found.images));
             let signs = found.images.into_iter();
-            (index.sigstore).extend(signs.filter_map(|it| Some((it.signs?, it.image.digest))));
+            index.sigstore.extend(signs.filter_map(|it| Some((it.signs?, it.image.digest))));
             let trusted = &found.payload.verification;
             let signed = signatures::fetch(cluster, &source, release, trusted).await?;
             let signed = signed.iter().map(|it| STANDARD.encode(it)).collect();
-            (index.signatures).insert(release.image.digest.clone(), signed);
+            index.signatures.insert(release.image.digest.clone(), signed);
             index.releases.push(release.image.clone());
         }
         disk.open()?;

@@ -71,7 +71,7 @@ impl AwaitEdges {
 /// upstream: update-service-scan
 fn gaps(graph: &UpdateGraph, path: &[Release]) -> Vec<String> {
     let absent = path.iter().filter(|release| !graph.has(release));
-    let absent: Vec<_> = (absent.map(|it| format!("it lacks {}", it.version))).collect();
+    let absent: Vec<_> = absent.map(|it| format!("it lacks {}", it.version)).collect();
     if !absent.is_empty() {
         return absent;
     }
@@ -80,7 +80,8 @@ fn gaps(graph: &UpdateGraph, path: &[Release]) -> Vec<String> {
         let successors = graph.successors(&from.version);
         !successors.iter().any(|it| it.release.version == to.version)
     });
-    (absent.map(|(from, to)| format!("it has no edge from {} to {}", from.version, to.version)))
+    absent
+        .map(|(from, to)| format!("it has no edge from {} to {}", from.version, to.version))
         .collect()
 }
 
@@ -156,7 +157,7 @@ impl ClusterActivity for SetGraphData {
         let services = WriteTarget::matching(SERVICES, None, |_| true);
         let image = json!(self.image.to_string());
         let advice = "leave out --graph-image, and commit the new image to Git after the run";
-        vec![(services.set("spec.graphDataImage", Some(image))).with_advice(advice)]
+        vec![services.set("spec.graphDataImage", Some(image)).with_advice(advice)]
     }
 
     fn assumed(&self) -> Option<()> {

@@ -208,7 +208,7 @@ impl MigrationChecks {
     ) -> Result<RecheckFindings, ActivityError> {
         let mut needed = self.needed_permissions();
         let of_machines = ListHealthChecks {}.run(cx.clone()).await?;
-        if (of_machines.iter()).any(|it| it.paused.as_deref().is_none_or(is_ours)) {
+        if of_machines.iter().any(|it| it.paused.as_deref().is_none_or(is_ours)) {
             needed.extend(PauseHealthCheck::permissions());
         }
         let of_nodes = ListNodeHealthChecks {}.run(cx.clone()).await?;

@@ -83,7 +83,7 @@ impl ImageMode {
     ) -> Vec<&MachineOsBuild> {
         let mut builds: Vec<&MachineOsBuild> = self.builds.iter().collect();
         builds.retain(|it| it.spec.machine_config.name == target.as_str());
-        let newest = (builds.iter()).find(|it| Some(it.name()) == config.newest_build());
+        let newest = builds.iter().find(|it| Some(it.name()) == config.newest_build());
         newest.map(|it| vec![*it]).unwrap_or(builds)
     }
 

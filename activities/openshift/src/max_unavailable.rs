@@ -81,7 +81,7 @@ pub fn is_changed(pool: &MachineConfigPool) -> bool {
 
 /// A number or a percentage, as a pool has it.
 pub fn as_written(value: &str) -> IntOrString {
-    (value.parse()).map_or_else(|_| IntOrString::String(value.to_owned()), IntOrString::Int)
+    value.parse().map_or_else(|_| IntOrString::String(value.to_owned()), IntOrString::Int)
 }
 
 /// The error code of a step that has started no node, because too many nodes would go down.

@@ -118,7 +118,7 @@ impl PoolState {
 
 /// How long pools take that roll at the same time, which is the time of the slowest.
 pub fn side_by_side(estimates: &Estimates, pools: &[PoolState]) -> Spread {
-    let each = (pools.iter()).map(|it| estimates.pool(it.nodes, &it.max_unavailable));
+    let each = pools.iter().map(|it| estimates.pool(it.nodes, &it.max_unavailable));
     each.max_by_key(|it| it.p90_seconds).unwrap_or(Spread::ZERO)
 }
 

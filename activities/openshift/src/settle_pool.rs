@@ -81,7 +81,7 @@ impl ClusterActivity for SettlePool {
             let hands_over = self.is_kept && PoolState::of(&pool).is_paused_by_us();
             let is_due =
                 hands_over || members(cluster, &pool).await?.iter().any(Node::has_waiting_taint);
-            let other = (self.own.as_ref()).and_then(|it| it.other_owner(&pool, cx.attempt().run));
+            let other = self.own.as_ref().and_then(|it| it.other_owner(&pool, cx.attempt().run));
             if outcome != PoolReturned::Returned || !is_due || other.is_some() {
                 return Ok(outcome);
             }
@@ -98,7 +98,7 @@ impl ClusterActivity for SettlePool {
         }
         if self.is_kept {
             let patch = Patch::Merge(json!({"spec": {"paused": true}}));
-            (cluster.patch_as::<MachineConfigPool>(KEPT_BY, name, &patch)).await?;
+            cluster.patch_as::<MachineConfigPool>(KEPT_BY, name, &patch).await?;
         } else {
             pause_again(cluster, &self.pool).await?;
         }

@@ -47,7 +47,7 @@ impl Slot {
 
     /// Limits don't concern a patch release.
     pub(crate) fn is_blocked_by(self, limit: &Limit) -> bool {
-        (self.next).is_some_and(|next| next != self.at && limit.blocks(next))
+        self.next.is_some_and(|next| next != self.at && limit.blocks(next))
     }
 }
 
@@ -238,7 +238,7 @@ impl Tracked {
         step.edges = reach.edges;
         step.to = Some(self.bundle.clone());
         let version = &self.bundle.version;
-        (step.range).get_or_insert_with(|| format!("{}.{}.x", version.major, version.minor));
+        step.range.get_or_insert_with(|| format!("{}.{}.x", version.major, version.minor));
     }
 
     /// The channel that its rule names, or the release's own if its channel is named after a recent
@@ -246,7 +246,7 @@ impl Tracked {
     fn wanted_channel(&self, release: Minor) -> Option<String> {
         let present = numbered(&self.channel);
         if let Some(wanted) = self.rule.channel_at(release) {
-            let is_older = (numbered(&wanted).zip(present)).is_some_and(|(it, own)| it.1 < own.1);
+            let is_older = numbered(&wanted).zip(present).is_some_and(|(it, own)| it.1 < own.1);
             return (!is_older).then_some(wanted);
         }
         let (stem, (major, minor)) = present?;
@@ -262,7 +262,9 @@ impl Tracked {
         }
         let own = numbered(&self.channel);
         let stem = own.map_or(self.channel.as_str(), |(stem, _)| stem);
-        let mut later: Vec<_> = (offer.channels.keys())
+        let mut later: Vec<_> = offer
+            .channels
+            .keys()
             .filter_map(|name| Some((numbered(name)?, name)))
             .filter(|((other, _), _)| {
                 other.trim_end_matches(['-', 'v']) == stem.trim_end_matches(['-', 'v'])

@@ -71,7 +71,7 @@ impl<'a> Concerns<'a> {
         }
         self.warnings.extend(step.doubt.iter().map(about));
         if self.asked.hosted {
-            (self.dead_ends).extend(engine_stays(operator, step, slot).iter().map(about));
+            self.dead_ends.extend(engine_stays(operator, step, slot).iter().map(about));
         } else if operator.rule.lacks_channel_at(slot.at) {
             let title = operator.rule.title().to_owned();
             self.unlisted.entry(title).or_default().insert(slot.at);
@@ -96,7 +96,7 @@ impl<'a> Concerns<'a> {
             self.of_catalogs(forecast);
             self.of_machines(operators);
         } else if settings.update && operators.is_empty() {
-            (self.dead_ends).push(format!("there is no subscription to {MULTICLUSTER_ENGINE}"));
+            self.dead_ends.push(format!("there is no subscription to {MULTICLUSTER_ENGINE}"));
         }
         self.of_olm(forecast);
         if settings.update {
@@ -173,15 +173,18 @@ impl<'a> Concerns<'a> {
     /// A misspelled name must not go unnoticed.
     fn of_rules(&mut self, forecast: &Forecast) {
         let rules = &self.asked.settings.rules;
-        let packages = (rules.operators.keys())
+        let packages = rules
+            .operators
+            .keys()
             .filter(|name| forecast.operators.iter().all(|it| it.id.package != **name));
-        let catalogs = (rules.catalogs.keys())
+        let catalogs = rules
+            .catalogs
+            .keys()
             .filter(|name| forecast.catalogs.iter().all(|it| !it.id.is_called(name)));
         let unused: Vec<&String> = packages.chain(catalogs).collect();
         if !unused.is_empty() && !self.asked.hosted {
             let names = and_more(&unused, NAMED);
-            (self.warnings)
-                .push(format!("the rules name what this cluster does not have: {names}"));
+            self.warnings.push(format!("the rules name what this cluster does not have: {names}"));
         }
     }
 
@@ -203,7 +206,7 @@ impl<'a> Concerns<'a> {
             let state = &source.status.connection_state.last_observed_state;
             if state != "READY" {
                 let id = CatalogId::of(source);
-                (self.warnings).push(format!("catalog {id} is not ready (state {state:?})"));
+                self.warnings.push(format!("catalog {id} is not ready (state {state:?})"));
             }
         }
     }
@@ -222,17 +225,16 @@ impl<'a> Concerns<'a> {
             if let Some(failure) = space.resolution_failure() {
                 let text = with_remedy(&failure.reason);
                 if is_dead_end {
-                    (self.repairs).push(format!("OLM updates nothing in {namespace}: {text}"));
+                    self.repairs.push(format!("OLM updates nothing in {namespace}: {text}"));
                 } else if is_due || moves.is_empty() && !self.asked.hosted {
-                    (self.warnings)
-                        .push(format!("OLM updates nothing in {namespace} while {text}"));
+                    self.warnings.push(format!("OLM updates nothing in {namespace} while {text}"));
                 }
             }
             if is_due && self.asked.settings.update {
                 self.of_failed_edges(&space);
             } else if let Some(failure) = space.unpack_failure().filter(|_| !self.asked.hosted) {
                 let text = with_remedy(&failure);
-                (self.warnings).push(format!("OLM updates nothing in {namespace} while {text}"));
+                self.warnings.push(format!("OLM updates nothing in {namespace} while {text}"));
             }
         }
     }
@@ -246,7 +248,7 @@ impl<'a> Concerns<'a> {
         reasons.extend(space.unpack_failure());
         let broken = reasons.iter().filter(|it| it.concern == Concern::Broken);
         let mut texts: BTreeSet<String> = broken.map(with_remedy).collect();
-        texts.extend((space.unfinished_plan()).map(|plan| space.plan_failure(plan).message));
+        texts.extend(space.unfinished_plan().map(|plan| space.plan_failure(plan).message));
         let warning = |text| format!("the run may stop at {}: {text}", space.name);
         self.warnings.extend(texts.into_iter().map(warning));
     }
@@ -254,7 +256,7 @@ impl<'a> Concerns<'a> {
     fn of_namespaces(&mut self, operators: &[Tracked]) {
         let state = self.state;
         let moves_in = |namespace: &str| {
-            (operators.iter()).any(|it| it.id.namespace == namespace && !it.rule.leave)
+            operators.iter().any(|it| it.id.namespace == namespace && !it.rule.leave)
         };
         for left in operators.iter().filter(|it| it.rule.leave) {
             if !left.id.is_extension() && moves_in(&left.id.namespace) {
@@ -274,7 +276,7 @@ impl<'a> Concerns<'a> {
                     Some(csv) => format!("has {}, whose version can't be read", csv.name()),
                     None => "is tied to no CSV".to_owned(),
                 };
-                (self.warnings).push(format!("{namespace}/{name} {why}, so it is not updated"));
+                self.warnings.push(format!("{namespace}/{name} {why}, so it is not updated"));
             } else if moves_in(namespace) {
                 self.of_manager(subscription, "subscription");
             }
@@ -285,11 +287,12 @@ impl<'a> Concerns<'a> {
         let waiting = state.plans.iter().filter(|plan| {
             plan.status.phase == "RequiresApproval" && moves_in(plan.namespace_name())
         });
-        (self.warnings).extend(waiting.map(|plan| waiting_plan(plan, &state.plans)));
+        self.warnings.extend(waiting.map(|plan| waiting_plan(plan, &state.plans)));
     }
 
     fn of_manager<K: View>(&mut self, object: &K, kind: &str) {
-        let by_policy = (object.has_label(OPERATOR_POLICY))
+        let by_policy = object
+            .has_label(OPERATOR_POLICY)
             .then(|| format!("{kind} {} is managed by an OperatorPolicy", object.name()));
         if let Some(text) = by_policy.or_else(|| managed(object, kind)) {
             self.warnings.push(format!(
@@ -316,7 +319,8 @@ impl<'a> Concerns<'a> {
                     let repair = space.reinstallation(csv, subscription);
                     self.repairs.push(format!("{text}; {repair}"));
                 }
-                None => (self.repairs)
+                None => self
+                    .repairs
                     .push(format!("{text}, and has no subscription; update or remove it by hand")),
             }
         }

@@ -124,7 +124,7 @@ fn checked<'de, D: Deserializer<'de>>(
 /// It becomes part of a URL.
 fn is_name(text: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    (text.split('.')).all(|part| !part.is_empty() && part.chars().all(is_plain))
+    text.split('.').all(|part| !part.is_empty() && part.chars().all(is_plain))
 }
 
 fn api_version<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {

@@ -143,7 +143,7 @@ impl PinOperators {
             let source = sources.find(|it| Some(CatalogId::of(*it)) == operator.catalog);
             let image = source.map(|it| &it.spec.image).filter(|it| !it.is_empty());
             let image = image.map_or_default(|it| format!("; its catalog has the image {it}"));
-            (pinned.news).extend(news.map(|text| format!("{} {slot}: {text}{image}", operator.id)));
+            pinned.news.extend(news.map(|text| format!("{} {slot}: {text}{image}", operator.id)));
             let package = Some(&operator.id.package);
             let dependents = everything.iter().filter(|it| it.managed_by.as_ref() == package);
             let dependents = dependents.map(|it| it.id.clone()).collect();
@@ -187,7 +187,7 @@ impl PinOperators {
                 version: Version::new(major, minor, patch.saturating_add(1)),
             });
             let package = Some(&operator.id.package);
-            let dependents = (self.operators.iter()).filter(|it| it.managed_by.as_ref() == package);
+            let dependents = self.operators.iter().filter(|it| it.managed_by.as_ref() == package);
             step.is_due.then(|| Target {
                 id: operator.id.clone(),
                 from,
@@ -206,7 +206,7 @@ impl PinOperators {
 
 /// No API shows this extension's catalog. It goes where the forecast's file led, or stays.
 fn blind(step: &mut Move, operator: &Tracked, foreseen: Option<&Move>) {
-    let leads_on = |it: &&Move| (it.to.iter()).any(|to| to.version >= operator.bundle.version);
+    let leads_on = |it: &&Move| it.to.iter().any(|to| to.version >= operator.bundle.version);
     match foreseen.filter(leads_on) {
         Some(foreseen) => {
             step.clone_from(foreseen);
@@ -227,7 +227,7 @@ fn is_short_of(step: &Move, foreseen: &Move) -> bool {
 fn news(operator: &Tracked, step: &Move, foreseen: Option<&Move>) -> Option<String> {
     if step.dead_end.is_some() {
         // One that the plan showed has been accepted.
-        return (step.dead_end.clone()).filter(|_| foreseen.is_none_or(|it| it.dead_end.is_none()));
+        return step.dead_end.clone().filter(|_| foreseen.is_none_or(|it| it.dead_end.is_none()));
     }
     let to = &step.to.as_ref().filter(|_| changes(operator, step))?.version;
     let channel = shown(&step.channel);

@@ -49,7 +49,7 @@ impl ClusterActivity for ListPackages {
         let extensions: Vec<ClusterExtension> = if_allowed(cx.world()).await?;
         let extensions = extensions.into_iter();
         let packages = subscriptions.into_iter().map(|it| it.spec.name);
-        Ok((packages.chain(extensions.map(|it| it.spec.source.catalog.package_name))).collect())
+        Ok(packages.chain(extensions.map(|it| it.spec.source.catalog.package_name)).collect())
     }
 }
 
@@ -155,7 +155,7 @@ impl OlmState {
             return of(operator.catalog.clone()?);
         }
         let is_selected = |it: &&ClusterCatalog| {
-            (operator.catalog.as_ref()).is_none_or(|catalog| catalog.name == it.name())
+            operator.catalog.as_ref().is_none_or(|catalog| catalog.name == it.name())
         };
         let mut selected = self.cluster_catalogs.iter().filter(is_selected);
         selected.find_map(|catalog| {
@@ -232,7 +232,7 @@ impl OlmState {
         let is_automatic = filter.version.parse::<Version>().is_err();
         let mut rule = rules.of(&filter.package_name);
         if is_automatic && !filter.version.is_empty() {
-            (rule.version).get_or_insert_with(|| ByRelease::Pattern(filter.version.clone()));
+            rule.version.get_or_insert_with(|| ByRelease::Pattern(filter.version.clone()));
         }
         let is_refused = self.objection.contains(&format!("{:?}", installed.name));
         Some(Tracked {

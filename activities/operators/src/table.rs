@@ -92,7 +92,7 @@ impl fmt::Display for ForecastRow {
         for cell in self.slots.iter().filter(|cell| cell.summary != "-") {
             write!(f, "; {}: {}", cell.when, cell.summary)?;
         }
-        (self.restarts.iter()).try_for_each(|restarts| write!(f, "; restarts {restarts}"))
+        self.restarts.iter().try_for_each(|restarts| write!(f, "; restarts {restarts}"))
     }
 }
 

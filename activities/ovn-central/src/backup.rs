@@ -105,7 +105,7 @@ impl ClusterActivity for BackUpDatabase {
             failures.join("; ")
         );
         // Any member would do, so a silent one is the cause only if the database has no leader.
-        let has_leader = (central.raft(self.database)).is_some_and(|raft| raft.leader.is_some());
+        let has_leader = central.raft(self.database).is_some_and(|raft| raft.leader.is_some());
         let message = if has_leader {
             message
         } else {

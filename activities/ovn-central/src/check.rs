@@ -105,7 +105,7 @@ impl CentralReport {
             addresses.iter().copied().filter(stays).collect()
         };
         let members = &self.central.node_ips;
-        let others = (clients.iter()).filter(|it| staying(&it.addresses) != staying(members));
+        let others = clients.iter().filter(|it| staying(&it.addresses) != staying(members));
         others.map(|client| client.correction(members)).collect()
     }
 

@@ -89,7 +89,9 @@ impl Raft {
                 Some(_) => None,
                 None => views.own.iter().find_map(|view| views.leader_heard_by(view)),
             },
-            unreadable: (views.mute.iter())
+            unreadable: views
+                .mute
+                .iter()
                 .filter(|(answer, _)| answer.is_unreadable())
                 .map(|(answer, _)| answer.pod.clone())
                 .collect(),
@@ -308,7 +310,7 @@ impl RaftView<'_> {
         let peer = status.servers.iter().find(|peer| peer.id == short);
         let heard_ago = peer.and_then(|peer| peer.heard_ago);
         heard_ago.is_some_and(|ago| ago <= status.election_timer)
-            && (status.connections.iter()).any(|link| link.up && link.server == short)
+            && status.connections.iter().any(|link| link.up && link.server == short)
     }
 
     /// How many entries a member is behind this leader.

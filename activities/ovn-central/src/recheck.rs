@@ -79,7 +79,7 @@ impl CentralChecks {
 
 /// Only a leader's list is certain.
 fn voters(report: &CentralReport) -> Vec<(Database, BTreeSet<IpAddr>)> {
-    let led = (report.central.databases.iter()).filter(|raft| raft.leader.is_some());
+    let led = report.central.databases.iter().filter(|raft| raft.leader.is_some());
     led.map(|raft| (raft.database, raft.voters().map(|it| it.address).collect())).collect()
 }
 
@@ -114,7 +114,7 @@ impl RecheckSubject for CentralChecks {
         let others = Box::pin(FindCentralInterference { namespace }.run(cx.clone())).await;
         match others {
             Ok(others) => found.add_checks(STEP, &others.checks),
-            Err(_) => (found.unread).extend([RECONCILERS.id, WEBHOOKS.id].map(str::to_owned)),
+            Err(_) => found.unread.extend([RECONCILERS.id, WEBHOOKS.id].map(str::to_owned)),
         }
         let now = Box::pin(self.change.clone().run(cx.clone())).await?;
         self.add_report(&mut found, &now);

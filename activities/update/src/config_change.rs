@@ -116,7 +116,8 @@ impl ConfigPart {
     /// Unless a node disruption policy says otherwise.
     pub(crate) fn needs_no_reboot(&self, release: Minor) -> bool {
         match self {
-            Self::File(path) => (WITHOUT_REBOOT.iter())
+            Self::File(path) => WITHOUT_REBOOT
+                .iter()
                 .any(|(known, since)| *since <= release && Path::new(path).starts_with(known)),
             Self::Users => true,
             Self::Field(_) | Self::KernelArgument(_) | Self::Unit(_) => false,
@@ -202,7 +203,7 @@ pub(crate) fn difference(old: &ConfigParts, new: &ConfigParts) -> BTreeSet<Confi
     let changed = all.filter(|part| old.get(*part) != new.get(*part));
     let mut changed: BTreeSet<ConfigPart> = changed.cloned().collect();
     // The field alone stands for another order.
-    if (changed.iter()).any(|part| matches!(part, ConfigPart::KernelArgument(_))) {
+    if changed.iter().any(|part| matches!(part, ConfigPart::KernelArgument(_))) {
         changed.remove(&ConfigPart::Field(KERNEL_ARGUMENTS.to_owned()));
     }
     changed

@@ -235,7 +235,8 @@ impl RequestUpdate {
     /// Of the risks that were accepted for the whole run, those of this release.
     fn risks_taken(&self, version: &ClusterVersion) -> String {
         let updates = version.status.conditional_updates.iter();
-        let risks = (updates.filter(|update| update.release.image == self.release.image))
+        let risks = updates
+            .filter(|update| update.release.image == self.release.image)
             .flat_map(|update| &update.risks)
             .filter(|risk| self.accepted_risks.contains(&risk.name));
         match risks.map(|it| it.name.as_str()).collect::<Vec<_>>()[..] {

@@ -58,7 +58,7 @@ impl ClusterActivity for FindNewTarget {
 
     async fn await_undone(&self, cx: ActivityContext<Cluster>) {
         let has_new = |snapshot: &Snapshot| {
-            (self.each()).any(|it| it.new_target(snapshot.pool(&it.pool)).is_some())
+            self.each().any(|it| it.new_target(snapshot.pool(&it.pool)).is_some())
         };
         undone::await_sign(&cx, undone::AT_ONCE, &has_new).await;
     }

@@ -158,7 +158,7 @@ impl WaitingChange {
             earlier.extend(old);
             let is_behind = match release_of(cluster, config).await? {
                 Some(theirs) => theirs != version,
-                None => (nodes.iter()).any(|it| it.kubelet_minor().is_some_and(|it| it < kubelet)),
+                None => nodes.iter().any(|it| it.kubelet_minor().is_some_and(|it| it < kubelet)),
             };
             if is_behind {
                 change.release = Some(version.clone());
@@ -167,7 +167,7 @@ impl WaitingChange {
         let what = changed.iter().map(|(part, how)| part.describe() + how);
         change.what = what.collect();
         let mut configs = Vec::new();
-        for source in (pool.spec.configuration.source.iter()).filter(|_| !changed.is_empty()) {
+        for source in pool.spec.configuration.source.iter().filter(|_| !changed.is_empty()) {
             let parts = read_parts(cluster, &source.name).await?;
             configs.push((source.name.as_str(), parts.unwrap_or_default()));
         }

@@ -248,7 +248,7 @@ impl<'a> HardwareSurvey<'a> {
         }
         self.report.left_out.sort();
         self.report.left_out.dedup();
-        (self.report.nodes).sort_by(|a, b| a.boot.node.cmp(&b.boot.node));
+        self.report.nodes.sort_by(|a, b| a.boot.node.cmp(&b.boot.node));
         Ok(())
     }
 

@@ -35,7 +35,7 @@ pub(crate) fn has_vote(node: &Node) -> bool {
 pub(crate) fn why_away(node: &Node) -> Option<String> {
     let reason = not_ready(node).or_else(|| configuring(node));
     let cordoned = || format!("node {} is cordoned", node.name());
-    (reason.map(|it| it.to_string())).or_else(|| node.spec.unschedulable.then(cordoned))
+    reason.map(|it| it.to_string()).or_else(|| node.spec.unschedulable.then(cordoned))
 }
 
 pub(crate) fn guard_permissions() -> Vec<Permission> {
@@ -161,7 +161,7 @@ impl AwaitNodeBack {
             return Verdict::Met { evidence };
         };
         if let Some(silent) = SilentNode::of(node)
-            && (silent.since).is_some_and(|at| snapshot.now.since(at) >= LONGEST_DOWNTIME)
+            && silent.since.is_some_and(|at| snapshot.now.since(at) >= LONGEST_DOWNTIME)
         {
             let remedy = dead_node_remedy(node);
             let remedy = format!("look at the console of its VM in vCenter, then {remedy}");

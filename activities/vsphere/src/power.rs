@@ -218,7 +218,7 @@ impl UpgradeVm {
         let is_new = |node: Node| ![&boot.boot_id, ""].contains(&&*node.status.node_info.boot_id);
         let cluster = session.cx.world();
         let has_booted = self.stop == Stop::Done
-            || (cluster.get(None, boot.node.as_str()).await?).is_some_and(is_new);
+            || cluster.get(None, boot.node.as_str()).await?.is_some_and(is_new);
         let why = format!("node {} was started before its VM was upgraded", boot.node);
         Ok(has_booted.then_some(VmUpgrade::NotUpgraded { why }))
     }

@@ -51,7 +51,7 @@ pub(crate) async fn named_in(cluster: &Cluster) -> Result<Vec<TemplateName>, Act
     };
     let sets = cluster.list_untyped(MACHINE_SETS, Some(MACHINES)).await?;
     let mut all: Vec<_> = sets.iter().map(|it| named(&it.spec["template"])).collect();
-    for set in (cluster.list_untyped(CONTROL_PLANE_SETS, Some(MACHINES))).await? {
+    for set in cluster.list_untyped(CONTROL_PLANE_SETS, Some(MACHINES)).await? {
         let machines = &set.spec["template"]["machines_v1beta1_machine_openshift_io"];
         let own = named(machines);
         let wanted = machines["failureDomains"]["vsphere"].as_array();

@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     fn has(command: &Command, long: &str) -> bool {
-        (command.get_arguments()).any(|arg| arg.get_long() == Some(long))
+        command.get_arguments().any(|arg| arg.get_long() == Some(long))
             || command.get_subcommands().any(|below| has(below, long))
     }
 

@@ -277,7 +277,7 @@ fn differences(command: &Command) -> Option<String> {
 fn workflow_page(above: &str, mut workflow: Command, globals: &[Arg], extent: Extent) -> Command {
     let name = workflow.get_name().to_owned();
     for global in globals {
-        if (workflow.get_arguments()).all(|own| own.get_id() != global.get_id()) {
+        if workflow.get_arguments().all(|own| own.get_id() != global.get_id()) {
             workflow = workflow.arg(global);
         }
     }

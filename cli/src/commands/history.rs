@@ -133,7 +133,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             printer.include(&app.ui, &clusters);
         }
         printer.later =
-            (records.first()).map_or_default(|it| documents::notes_after_end(app, it.run));
+            records.first().map_or_default(|it| documents::notes_after_end(app, it.run));
         for record in records {
             printer.print(&app.ui, record)?;
         }
@@ -610,7 +610,7 @@ impl Printer {
         }
         if let Some(records) = self.of_people.take() {
             self.identities = Identities::of(&records);
-            (records.iter()).try_for_each(|record| self.print_event(ui, record))?;
+            records.iter().try_for_each(|record| self.print_event(ui, record))?;
         }
         if let Some(mut search) = self.failures.take_if(|it| it.done < it.records.len()) {
             self.print_failures(ui, &mut search)?;

@@ -72,7 +72,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     Box::pin(app.runner.add_unrecorded(&mut runs, &others, taken, &mut survey)).await;
     let current = marked.as_ref().map(|it| it.cluster.as_str());
     has_foreign |= print_foreign_runs(app, &survey, current);
-    let known = (runs.iter().chain(&foreign.going_on)).chain(others.iter().map(|it| &it.state));
+    let known = runs.iter().chain(&foreign.going_on).chain(others.iter().map(|it| &it.state));
     let marked = marked.unwrap_or_default().beyond(known);
     if let Some(journal) = &journal {
         drop_reverted(app, journal, &survey, &mut runs);

@@ -49,7 +49,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let reading = ReadProgress::of(planner.cluster(), &app.ui);
     let mut name = input.workflow();
     let mut report = planner.preflight(input).await;
-    let is_blocked = (report.as_ref()).map_or(true, |it| it.blockers().next().is_some());
+    let is_blocked = report.as_ref().map_or(true, |it| it.blockers().next().is_some());
     let mut route = None;
     if is_blocked && open.is_none() {
         route = route::find(&planner, workflow).await;

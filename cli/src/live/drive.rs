@@ -502,7 +502,7 @@ fn conclusion(app: &App, run: &OpenRun, ending: WatchEnd) -> (String, Vec<String
 fn next_for_parked(app: &App, run: &OpenRun) -> Vec<String> {
     let model = unreplayable::is_parked(run).then(|| read_model(app, run));
     match model.flatten() {
-        Some(model) => (unreplayable::options(&model).iter().map(RunOption::commented)).collect(),
+        Some(model) => unreplayable::options(&model).iter().map(RunOption::commented).collect(),
         None => vec![Adviser::of_own(run).next(Suggestion::Explain)],
     }
 }

@@ -152,7 +152,9 @@ fn text_of_run(leftovers: &[Leftover]) -> String {
     let Some(first) = leftovers.first() else {
         return text;
     };
-    let cluster = (first.cluster_name.as_ref())
+    let cluster = first
+        .cluster_name
+        .as_ref()
         .or(first.cluster.as_ref())
         .map_or_default(|id| format!(", cluster {id}"));
     text.line(format!("{:#}  {}, {}{cluster}", first.run, first.workflow, first.state));

@@ -100,7 +100,7 @@ async fn resume_offers_the_way_out_and_the_rest_takes_over_what_is_left() {
     let pause = |check: &mut Value| {
         check["metadata"]["annotations"]["cluster.x-k8s.io/paused"] = json!("windlass/older");
     };
-    (store.modify(&MACHINEHEALTHCHECKS, namespace, "worker-health", pause)).unwrap();
+    store.modify(&MACHINEHEALTHCHECKS, namespace, "worker-health", pause).unwrap();
     let rest = ["start", "--rest-of", &run, "--yes"];
     expect(&cli.windlass(&rest), 0, "completed");
     expect(&cli.windlass(&rest), 0, "nothing to do");

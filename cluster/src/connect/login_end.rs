@@ -113,7 +113,7 @@ impl Cluster {
         let request = Projection::Full.get(OWN_TOKENS, None, name);
         let request = request.map_err(|error| unreadable(&call, &error))?;
         let client = Some(source.client());
-        let answer = (self.transport).exchange_unfenced(client, call.clone(), request);
+        let answer = self.transport.exchange_unfenced(client, call.clone(), request);
         let body = match answer.await {
             // A token with narrow scopes, or one that impersonates, can't see itself.
             Err(error) if error.is_forbidden() || error.is_not_found() => return Ok(None),

@@ -152,7 +152,7 @@ fn history_in(secret: &ReplicaSecret) -> Result<KeptHistory, ReplicaError> {
     if format_of(secret).ok_or_else(|| bad(EDITED))? > FORMAT {
         return Err(bad("was written by a newer windlass"));
     }
-    let label = (secret.metadata.labels.as_ref()).and_then(|labels| labels.get(ENDED_RUN));
+    let label = secret.metadata.labels.as_ref().and_then(|labels| labels.get(ENDED_RUN));
     let run = label.and_then(|id| id.parse::<RunId>().ok());
     let mut chunk = Chunk {
         run: run.ok_or_else(|| bad(EDITED))?,

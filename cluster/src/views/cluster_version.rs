@@ -213,7 +213,7 @@ impl ClusterVersion {
     /// An offered release that is not in the cluster's channel: the list is still the previous one.
     pub fn update_of_other_channel(&self) -> Option<&PublishedRelease> {
         let conditional = self.status.conditional_updates.iter();
-        let mut offered = (self.plain_updates()).chain(conditional.map(|update| &update.release));
+        let mut offered = self.plain_updates().chain(conditional.map(|update| &update.release));
         offered.find(|it| !it.channels.is_empty() && !it.channels.contains(&self.spec.channel))
     }
 

@@ -103,7 +103,7 @@ impl Node {
     pub const WAITING_TAINT: &str = "UpdateInProgress";
 
     pub fn has_waiting_taint(&self) -> bool {
-        (self.spec.taints.iter()).any(|it| it.key == Self::WAITING_TAINT)
+        self.spec.taints.iter().any(|it| it.key == Self::WAITING_TAINT)
     }
 
     pub fn zone(&self) -> Option<&str> {

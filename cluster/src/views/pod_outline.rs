@@ -118,8 +118,8 @@ impl From<PodOutline> for Pod {
             .containers
             .into_iter()
             .map(|one| Container { resources: one.resources, ..Container::default() });
-        let volumes = (spec.volumes.into_iter()).filter(|one| *one != Volume::default());
-        let ready = (status.conditions.into_iter()).find(|one| one.kind == ConditionKind::Ready);
+        let volumes = spec.volumes.into_iter().filter(|one| *one != Volume::default());
+        let ready = status.conditions.into_iter().find(|one| one.kind == ConditionKind::Ready);
         let ready = ready.map(|one| Condition {
             kind: "Ready".to_owned(),
             status: one.status,

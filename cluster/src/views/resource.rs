@@ -81,7 +81,7 @@ impl<K> ListPage<K> {
         PageSummary {
             objects,
             remaining: self.metadata.remaining_item_count,
-            next: (self.metadata.continue_token).filter(|token| !token.is_empty()),
+            next: self.metadata.continue_token.filter(|token| !token.is_empty()),
         }
     }
 }

@@ -33,7 +33,7 @@ pub enum Recovery {
 impl OpenRun {
     /// Whether it is paused because its journal was restored from a backup.
     pub fn awaits_recovery(&self) -> bool {
-        (self.paused.as_ref()).is_some_and(|pause| pause.by == RESTORE_CHECK)
+        self.paused.as_ref().is_some_and(|pause| pause.by == RESTORE_CHECK)
     }
 }
 

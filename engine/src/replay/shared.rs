@@ -407,7 +407,7 @@ impl ReplayState {
         let Some(site) = sites.first().copied() else {
             return ids;
         };
-        if (self.ahead).has_command(self.asked.len() - ids.len(), |event| {
+        if self.ahead.has_command(self.asked.len() - ids.len(), |event| {
             !is_marker(event, CANCEL_COMES_FIRST)
         }) {
             return Vec::new();

@@ -55,7 +55,7 @@ impl Worker {
         // On another thread, it must not lift a change that is still being watched.
         let (ready, until_ready) = policy.lifts.map(|_| oneshot::channel::<()>()).unzip();
         let attempt = async move {
-            let run_once = || (observer.clone()).scope(guarded(|| act(&input, setting.clone())));
+            let run_once = || observer.clone().scope(guarded(|| act(&input, setting.clone())));
             let result = match check {
                 Check::Made(Ok(())) => run_once().await,
                 Check::Made(Err(refusal)) => Err(refusal),
@@ -97,7 +97,7 @@ impl Worker {
 
     /// Call this when an attempt has started or failed.
     pub(super) fn follow_lift(&mut self, run: RunId, command: CommandId) {
-        let lifts = (self.runs.get(&run)).is_some_and(|it| it.policy(command).lifts.is_some());
+        let lifts = self.runs.get(&run).is_some_and(|it| it.policy(command).lifts.is_some());
         if lifts && !self.stopping {
             self.sync_keepers(run);
         }

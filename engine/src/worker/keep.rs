@@ -367,7 +367,7 @@ impl Keeper {
         } else {
             self.round().await.map(|undone| undone.is_some())
         };
-        let is_unsure = (has_found.as_ref()).is_err_and(|it| it.kind != FailureKind::Permanent);
+        let is_unsure = has_found.as_ref().is_err_and(|it| it.kind != FailureKind::Permanent);
         let has_recovered = self.is_unsure.swap(is_unsure, Ordering::Relaxed) && !is_unsure;
         if self.owes_look.swap(false, Ordering::Relaxed) || has_recovered {
             // If the worker is gone, it waits for nothing.

@@ -203,7 +203,7 @@ impl Worker {
                 self.runs.get(&run).is_some_and(|driven| driven.attempts.contains_key(&command))
                     || self.after.iter().any(|after| after.is_of(run, command));
             // The end of an earlier step may have ended this one, or the run.
-            let is_open = (self.state(run)).is_some_and(|state| state.open.contains_key(&command));
+            let is_open = self.state(run).is_some_and(|state| state.open.contains_key(&command));
             let is_held = self.runs.get(&run).is_some_and(|it| it.holds_back(command));
             match phase {
                 _ if in_flight || !is_open || is_held => {}

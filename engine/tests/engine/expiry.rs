@@ -113,7 +113,8 @@ async fn lifting(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
 fn harness() -> (WorkerHarness, Arc<Latch>) {
     let latch = Arc::new(Latch::default());
     let harness = WorkerHarness::new(|registry| {
-        (registry.activity::<Shut>(&latch))
+        registry
+            .activity::<Shut>(&latch)
             .activity::<Knock>(&latch)
             .workflow("knocking", 1, knocking)
             .workflow("checked", 1, checked)

@@ -126,7 +126,7 @@ async fn a_run_whose_history_has_changed_is_let_go() {
     let harness = harness(&Arc::new(()));
     let sleeper = HibernatingRun::start(&harness, "waits").await;
     let text = "from elsewhere".to_owned();
-    (harness.override_as(sleeper.run, Action::Note { text })).unwrap();
+    harness.override_as(sleeper.run, Action::Note { text }).unwrap();
     let before = harness.history(sleeper.run);
     assert!(sleeper.worker.await.unwrap().unwrap().runs.is_empty());
     assert_eq!(harness.history(sleeper.run), before);

@@ -28,7 +28,7 @@ async fn writes(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
 /// The last event of a run that begins in an outage of a week, and how many it has.
 async fn after_outage(workflow: &str, recovers: bool) -> (Event, usize) {
     let harness = WorkerHarness::new(|registry| {
-        (registry.workflow("waits", 1, waits)).workflow("writes", 1, writes)
+        registry.workflow("waits", 1, waits).workflow("writes", 1, writes)
     });
     let is_on = Arc::new(AtomicBool::new(true));
     let seen = is_on.clone();
@@ -165,7 +165,8 @@ async fn after_refusals(workflow: &str, is_of_login: bool) -> Vec<Event> {
     let valve = Arc::new(Valve::default());
     valve.refuses.store(true, Ordering::Relaxed);
     let harness = WorkerHarness::new(|registry| {
-        (registry.activity::<CloseValve>(&valve))
+        registry
+            .activity::<CloseValve>(&valve)
             .activity::<Flush>(&valve)
             .workflow("closes", 1, closes)
             .workflow("flushes", 1, flushes)

@@ -63,7 +63,7 @@ fn yaml_faults_use_the_files_own_terms() {
 #[test]
 fn a_no_break_space_is_a_space_if_typed_and_else_named() {
     let typed: Shop =
-        (HAND_WRITTEN.yaml("name:\u{a0}a\u{a0}b\nshelves:\n\u{a0}-\u{a0}c\n---\n")).unwrap();
+        HAND_WRITTEN.yaml("name:\u{a0}a\u{a0}b\nshelves:\n\u{a0}-\u{a0}c\n---\n").unwrap();
     assert_eq!((&*typed.name, &*typed.shelves[0]), ("a\u{a0}b", "c"));
     for limit in [LOGIN, SNAPSHOT] {
         let cases = [

@@ -220,7 +220,9 @@ impl RunTip {
             place: self.place,
             version: VERSION.to_owned(),
             form: Some(SUMMARY_FORM),
-            summary: (self.state.as_ref())
+            summary: self
+                .state
+                .as_ref()
                 .and_then(|state| serde_json::value::to_raw_value(state).ok())
                 .filter(|summary| summary.get().len() <= limit),
         };

@@ -107,7 +107,7 @@ impl EtcdStore {
             key: self.keys().of(KeyFolder::Inbox, &id),
             receipt: self.keys().of(KeyFolder::Sent, &id),
             claim,
-            lease: (self.api()).grant(self.options().time_limit * REQUEST_TIME_LIMITS)?,
+            lease: self.api().grant(self.options().time_limit * REQUEST_TIME_LIMITS)?,
         };
         let is_new = KvCondition::CreatedAt(posted.receipt.clone(), 0);
         let post = vec![
@@ -246,6 +246,6 @@ impl SessionHoldings {
         ];
         let put = KvOperation::PutLeased(inbox.key.clone(), value.clone(), entry.lease);
         Ok(self.store.transact(when, vec![put])?.succeeded
-            || (self.store.get(&inbox.key)?).is_some_and(|entry| entry.value == value))
+            || self.store.get(&inbox.key)?.is_some_and(|entry| entry.value == value))
     }
 }

@@ -81,7 +81,7 @@ impl EtcdJournal {
         incarnation: u64,
     ) -> Self {
         Self {
-            store: (session.as_ref()).map_or_else(|| store.clone(), |_| store.enduring()),
+            store: session.as_ref().map_or_else(|| store.clone(), |_| store.enduring()),
             session,
             incarnation,
             tips: HashMap::new(),
@@ -128,8 +128,7 @@ impl EtcdJournal {
             when.push(KvCondition::CreatedAt(import, 0));
         }
         let mut requests = Vec::new();
-        for (key, taken_under) in (self.session.iter()).flat_map(|own| own.requests_behind(events))
-        {
+        for (key, taken_under) in self.session.iter().flat_map(|own| own.requests_behind(events)) {
             // Once that claim has ended, the sender may have withdrawn the request.
             if fence != Some(taken_under) {
                 return Err(self.locked(&tip.unit));
@@ -280,7 +279,7 @@ impl EtcdJournal {
     /// Whether the unit's claim is not the one that this journal's appends compare.
     fn is_fenced(&self, unit: &str) -> EtcdResult<bool> {
         let hold = self.session.as_ref().and_then(|own| own.hold(unit));
-        let claim = (self.store).get(&self.store.keys().of(KeyFolder::Claim, unit))?;
+        let claim = self.store.get(&self.store.keys().of(KeyFolder::Claim, unit))?;
         let is_fenced = claim.map(|claim| claim.created) != hold.as_ref().map(|hold| hold.fence);
         if let Some(hold) = hold.filter(|_| is_fenced) {
             hold.lost.send_replace(true);
@@ -298,7 +297,7 @@ impl EtcdJournal {
 
     /// Names the unit's last holder, if there is one.
     fn locked(&self, unit: &str) -> JournalError {
-        let holder = (self.store).get(&self.store.keys().of(KeyFolder::Holder, unit));
+        let holder = self.store.get(&self.store.keys().of(KeyFolder::Holder, unit));
         let owner = holder.and_then(|entry| entry.map_or(Ok(None), |entry| entry.parse()));
         match owner {
             Ok(owner) => JournalError::Locked {
@@ -320,7 +319,7 @@ impl EtcdJournal {
         }
         self.store.remember_length(tip.run, tip.created, tip.last);
         if let Some(session) = &self.session {
-            (session.taken()).retain(|key, _| !part.requests.contains(key));
+            session.taken().retain(|key, _| !part.requests.contains(key));
         }
         if !tip.ended {
             self.tips.insert(tip.run, tip);

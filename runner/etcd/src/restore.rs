@@ -104,10 +104,10 @@ impl EtcdStore {
         if let Some(sign) = &seen.lost {
             return Err(EtcdError::Restored(sign.clone()));
         }
-        (change.when).push(KvCondition::ModifiedAt(self.keys().restored(), *notice));
+        change.when.push(KvCondition::ModifiedAt(self.keys().restored(), *notice));
         if file.is_some() {
             let key = self.keys().of(KeyFolder::Machine, &seen.machine);
-            (change.when).push(KvCondition::ModifiedAfter(key.clone(), seen.wrote - 1));
+            change.when.push(KvCondition::ModifiedAfter(key.clone(), seen.wrote - 1));
             change.then.push(KvOperation::Put(key, Vec::new()));
         }
         Ok(())

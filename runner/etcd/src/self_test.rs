@@ -18,7 +18,7 @@ impl ServerReport {
         let parts = self.version.split(['.', '-']);
         let numbers: Vec<u32> = parts.map_while(|part| part.parse().ok()).collect();
         if let [3, minor, patch] = numbers[..]
-            && (ADVISED_PATCHES.iter()).any(|(of, first)| minor == *of && patch < *first)
+            && ADVISED_PATCHES.iter().any(|(of, first)| minor == *of && patch < *first)
         {
             warnings.push(format!(
                 "etcd {} has known bugs in leases and watches; upgrade to 3.5.23, 3.6.5 or later",
@@ -26,7 +26,7 @@ impl ServerReport {
             ));
         }
         if let [major, minor, ..] = numbers[..]
-            && (ADVISED_PATCHES.iter()).all(|(of, _)| (major, minor) > (3, *of))
+            && ADVISED_PATCHES.iter().all(|(of, _)| (major, minor) > (3, *of))
         {
             warnings.push(format!(
                 "etcd {} is newer than any that this windlass knows, so it is not checked for \

@@ -127,7 +127,7 @@ impl JournalFollower {
     }
 
     fn is_synced(&self) -> bool {
-        (self.synced_at).is_some_and(|at| at.elapsed() < RESYNC_INTERVAL)
+        self.synced_at.is_some_and(|at| at.elapsed() < RESYNC_INTERVAL)
     }
 
     /// Returns when the stream should be opened again.
@@ -165,7 +165,7 @@ impl JournalFollower {
         self.synced_at = None;
         self.commit = None;
         let mut removed = self.open.clone();
-        let heads = (self.store).some_heads(self.listed_at, removed.clone(), revision)?;
+        let heads = self.store.some_heads(self.listed_at, removed.clone(), revision)?;
         for head in &heads {
             removed.remove(&head.run);
             self.on_head(head)?;
@@ -210,7 +210,7 @@ impl JournalFollower {
 
     fn on_head(&mut self, head: &HeadEntry) -> EtcdResult<()> {
         let run = head.run;
-        if (self.runs.get(&run)).is_some_and(|(created, _)| *created != head.created) {
+        if self.runs.get(&run).is_some_and(|(created, _)| *created != head.created) {
             self.on_removal(run);
         }
         self.open.insert(run);
@@ -221,7 +221,7 @@ impl JournalFollower {
         self.store.remember_revision(head.modified());
         let mut deliver = |record| {
             let unit = head.unit().to_owned();
-            match (self.changes).blocking_send(JournalChange::Recorded { unit, record }) {
+            match self.changes.blocking_send(JournalChange::Recorded { unit, record }) {
                 Ok(()) => ControlFlow::Continue(()),
                 Err(_) => ControlFlow::Break(()),
             }

@@ -115,7 +115,10 @@ impl FleetClusters {
             if let Some(input) = fleet_input(fleet)
                 && let Some(member) = input.member_named(name)
                 && let Some(table) = runner.fleet_table(fleet.run)?
-                && (table.progress.members.iter())
+                && table
+                    .progress
+                    .members
+                    .iter()
                     .any(|it| it.name == member.name && it.finished_at.is_none())
             {
                 found.push(Self::named(fleet.run, vec![member.name.clone()]));
@@ -295,7 +298,9 @@ impl FleetClusters {
         let mut polls = 0;
         loop {
             let (fleet, progress) = self.read(runner)?;
-            let is_starting = (progress.members.iter())
+            let is_starting = progress
+                .members
+                .iter()
                 .any(|it| it.name == name && it.state == MemberState::Starting);
             if polls == POLLS
                 || fleet.is_suspended()

@@ -249,7 +249,7 @@ impl RunAdoption<'_> {
         for found in found.into_iter().filter(|found| runs.contains(&found.run)) {
             let seen = find_overtaking(&cluster, clock, &found.records).await;
             let username = self.runner.username_on(cluster.id().as_str()).await;
-            let identity = (self.runner).identity_request(found.run, &current_user(), username, 1);
+            let identity = self.runner.identity_request(found.run, &current_user(), username, 1);
             let is_paused = self.import(&mut session, found, before, &ownership, seen, identity)?;
             paused += usize::from(is_paused);
         }
@@ -323,7 +323,7 @@ impl RunAdoption<'_> {
         let replicated = records.len() as u64;
         let later_owner = before.owner_after(run, &origin);
         if let Some(journal) = later_owner {
-            (self.runner).report(RunnerEvent::ReplicaSuperseded { run, journal });
+            self.runner.report(RunnerEvent::ReplicaSuperseded { run, journal });
         }
         let retry = format!("windlass adopt --from {} {run}", quote(self.source.name()));
         let marker = ImportMarker::begin(self.runner.journal_dir()?, run, retry)?;

@@ -181,7 +181,7 @@ impl FileRuns {
             let title = format!("{}, run {id:#}", self.runner.run_label(&state));
             let history = reader.history(id)?;
             let withdrawals = withdrawals_in(&history).into_iter();
-            (found.withdrawals).extend(withdrawals.map(|line| format!("{title}: {line}")));
+            found.withdrawals.extend(withdrawals.map(|line| format!("{title}: {line}")));
             if let Some(pause) = state.paused.as_ref().filter(|it| !is_pause_to_replace(it)) {
                 let text = format!("{title}, is paused by {}: {}", pause.by, pause.reason);
                 if self.runner.has_list(&state) && RunWord::of(id, &history).is_paused_on_list() {
@@ -197,7 +197,7 @@ impl FileRuns {
     pub fn rival(&self, clusters: &BTreeSet<&str>) -> Result<Option<(&FileRun, String)>, Failure> {
         use FleetRowState::{Done, Failed, Skipped};
         let is_shared = |id: &String| clusters.contains(id.as_str());
-        for run in (self.others.iter()).filter(|run| run.clusters.keys().any(is_shared)) {
+        for run in self.others.iter().filter(|run| run.clusters.keys().any(is_shared)) {
             let table = self.runner.fleet_table(run.state.run)?;
             let mut rows = table.into_iter().flat_map(|table| table.clusters);
             let is_ahead = |row: &FleetRow| ![Done, Failed, Skipped].contains(&row.state);

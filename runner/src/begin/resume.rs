@@ -159,7 +159,7 @@ impl Resumption<'_> {
         // With a context, only the cluster tells which of them are meant.
         let are_meant = self.only.is_some() || self.access.named_context().is_none();
         if are_meant
-            && (open.iter()).all(|run| run.is_overtaken() || self.runner.stays_parked(run))
+            && open.iter().all(|run| run.is_overtaken() || self.runner.stays_parked(run))
             && !self.options.replica.changes_anything()
         {
             return Ok(Resumed::Suspended(open));

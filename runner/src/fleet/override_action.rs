@@ -13,7 +13,7 @@ pub fn override_action(table: &FleetTable, wanted: &ClusterOverride) -> Result<A
     if wanted.reason.trim().is_empty() {
         return Err(Failure::usage("the reason is empty", "say why"));
     }
-    if (table.progress.input.done()).any(|one| one.name == wanted.cluster) {
+    if table.progress.input.done().any(|one| one.name == wanted.cluster) {
         return Err(Failure::usage(format!("cluster {} is done", wanted.cluster), next));
     }
     let mut wanted = wanted.clone();

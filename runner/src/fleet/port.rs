@@ -319,7 +319,7 @@ impl WorkerPort {
             Err(failure) if child.blocked_since.is_some() => return Ok(blocked(failure)),
             reached => reached?,
         };
-        (self.runner).refuse_lost_child(&reached.cluster, self.fleet, run).await?;
+        self.runner.refuse_lost_child(&reached.cluster, self.fleet, run).await?;
         let dir = self.runner.journal_dir()?;
         let planner = self.planner(&reached, member, child).await?;
         let planner = planner.requiring_no_safeguards();

@@ -55,8 +55,7 @@ impl Runner {
             checked(&start.input)?;
             start.input.digest.clone_from(&start.digest);
             let StartOptions { approvals, reason, replica, file, by, .. } = start.options.clone();
-            let in_advance =
-                (start.input.members()).any(|(_, member)| !member.approvals.is_empty());
+            let in_advance = start.input.members().any(|(_, member)| !member.approvals.is_empty());
             let (run, by) = self.admit_start(
                 self.new_run_id(clock.now()),
                 &self.ruled_members(&start.input),

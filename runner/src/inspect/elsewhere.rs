@@ -129,7 +129,8 @@ impl Runner {
             copies => copies?,
         };
         let runs = self.runs_in(&cluster, lease, &copies).await;
-        let unreplicated = (self.open_foreign_run(lease)?)
+        let unreplicated = self
+            .open_foreign_run(lease)?
             .filter(|run| runs.iter().all(|it| it.state.run != *run))
             .map(|run| standing_of(run, &self.readable(run), lease, Some(&copies)))
             .filter(|standing| standing.end.is_none() && standing.is_taken_over());

@@ -166,7 +166,7 @@ impl Runner {
     /// The command that lists the runs reports a damaged one.
     fn was_adopted(&self, run: &OpenRun) -> bool {
         let history = self.history(run.run).unwrap_or_default();
-        (history.iter()).any(|record| matches!(record.event, Event::RunAdopted { .. }))
+        history.iter().any(|record| matches!(record.event, Event::RunAdopted { .. }))
     }
 
     /// What windlass has marked on a cluster, unless the last of these runs there accounts for all of

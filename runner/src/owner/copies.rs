@@ -75,7 +75,7 @@ impl ClusterCopies {
     }
 
     fn of(&self, journal: &str) -> impl Iterator<Item = &ReplicaCopy> {
-        (self.replicas.iter()).filter(move |copy| copy.journal == journal)
+        self.replicas.iter().filter(move |copy| copy.journal == journal)
     }
 
     fn kept(&self, run: RunId) -> impl Iterator<Item = &KeptHistory> {

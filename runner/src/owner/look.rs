@@ -228,7 +228,7 @@ impl Runner {
         };
         let opens =
             |it: &Record| matches!(&it.event, Event::GateOpened { gate, .. } if gate == name);
-        let is_new = (self.readable(run).iter().skip(known)).any(opens);
+        let is_new = self.readable(run).iter().skip(known).any(opens);
         // A worker's gate may open at any moment, and an approval ahead allows for that.
         if is_new && self.worker().await.is_none() {
             return Err(Failure::usage(

@@ -73,7 +73,8 @@ pub(crate) fn standing_of(
         None => CopyState::NotCompared,
     };
     let is_dropped = replica.is_some_and(|(copies, journal)| copies.has_ended(journal, run));
-    let end = (owners.and_then(EndCause::of_history))
+    let end = owners
+        .and_then(EndCause::of_history)
         .or_else(|| end_in(position?, is_dropped))
         .or(is_dropped.then_some(EndCause::Moved));
     let is_own_end = owner == RunOwner::Here && copy == CopyState::Whole;

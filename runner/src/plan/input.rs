@@ -388,7 +388,7 @@ pub fn refuse_missing_programs(probes: &HealthProbes) -> Result<(), Failure> {
 /// For hooks that were not read from a file just now.
 pub(super) fn refuse_bad_hooks(hooks: &Hooks) -> Result<(), Failure> {
     let next = "correct the hooks, then plan again";
-    (hooks.check()).map_err(|error| Failure::with_advice(FailureClass::Usage, &error, next))
+    hooks.check().map_err(|error| Failure::with_advice(FailureClass::Usage, &error, next))
 }
 
 /// The cluster's estimates, overridden by the user's.

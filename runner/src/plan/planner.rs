@@ -402,7 +402,7 @@ async fn runbook_in_series(
     let mut in_series = planner.replan(input).await?;
     let (own, of_run) = (in_series.outline.windows, outline.windows);
     let more = (own > of_run).then(|| format!(", and so takes {own} windows instead of {of_run}"));
-    (in_series.runbook).add_fact(format!("{ONE_POOL}{}", more.unwrap_or_default()));
+    in_series.runbook.add_fact(format!("{ONE_POOL}{}", more.unwrap_or_default()));
     Ok(Some(in_series.runbook))
 }
 

@@ -239,8 +239,7 @@ impl Planner {
             registry: &windlass_workflows::register(Registry::new(), cluster),
         };
         let plan = plan(&sources);
-        let window =
-            (draft.migration.as_ref()).map(|it| Stretch::Live.window(&estimates, &it.pools));
+        let window = draft.migration.as_ref().map(|it| Stretch::Live.window(&estimates, &it.pools));
         let mut blockers = schedule_blockers(&plan, &draft.preflight);
         if used_up.is_some() {
             let needs = match window {

@@ -43,7 +43,7 @@ impl Survey<'_> {
                 owners.verdict = CheckVerdict::NotChecked;
                 owners.evidence = vec!["without a plan, only the pools were checked".to_owned()];
             }
-            (report.checks).push(with_acceptance(owners, &checks.accepted_checks));
+            report.checks.push(with_acceptance(owners, &checks.accepted_checks));
             report.checks.sort_by(|a, b| a.number.cmp(&b.number));
         }
         Ok(report)

@@ -195,7 +195,7 @@ pub(crate) fn lacked_position(
     if !course.is_stale() || (may_wait && !has_lost_word) {
         return None;
     }
-    let unsaid = (course.missing_calendar).filter(|mark| *mark != witness.event);
+    let unsaid = course.missing_calendar.filter(|mark| *mark != witness.event);
     let calendar = unsaid.map(|mark| format!("had its calendar changed {mark}, and "));
     let unsaid = course.missing_withdrawal.filter(|mark| *mark != witness.event);
     let withdrawal = unsaid.map(|mark| format!("had an approval withdrawn {mark}, and "));

@@ -341,7 +341,8 @@ impl Runner {
             Ok(cluster) => ClusterReport {
                 positions: answered(read_positions(&cluster)).await,
                 stops: answered(stops_of(&cluster)).await.unwrap_or_default(),
-                state: (answered(describe(&cluster)).await)
+                state: answered(describe(&cluster))
+                    .await
                     .unwrap_or_else(|failure| format!("unknown: {failure}")),
             },
             Err(failure) => ClusterReport {

@@ -81,8 +81,7 @@ impl StopKeeper {
         let list = self.list.borrow().clone();
         let now = self.cluster.time();
         let next = |word: &RunWord| word.next_request(&list, now);
-        let requests: Vec<_> =
-            (self.runs.borrow().values()).filter_map(|word| next(word)).collect();
+        let requests: Vec<_> = self.runs.borrow().values().filter_map(|word| next(word)).collect();
         for request in requests {
             let run = request.run;
             match worker.send(request).await {

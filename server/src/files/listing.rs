@@ -122,7 +122,7 @@ async fn look_up(
         let known = KnownClusters {
             text: file.text.clone(),
             at: Instant::now(),
-            names: (found.ok().and_then(Result::ok)).or_else(|| last?.names.clone()),
+            names: found.ok().and_then(Result::ok).or_else(|| last?.names.clone()),
         };
         (file.id.clone(), known)
     };

@@ -63,7 +63,9 @@ impl BoundListener {
     pub(crate) fn for_proxy(options: &ProxyOptions) -> Result<Self, Failure> {
         let listen = &options.listen;
         let header = header_name(&options.header, "--proxy-header X-Forwarded-User")?;
-        let groups_header = (options.groups_header.as_deref())
+        let groups_header = options
+            .groups_header
+            .as_deref()
             .map(|name| header_name(name, "--proxy-groups-header X-Forwarded-Groups"))
             .transpose()?;
         let socket = match listen.parse::<SocketAddr>() {

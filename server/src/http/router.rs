@@ -266,7 +266,7 @@ impl<'a> Visit<'a> {
         // The page's policy lets no form end in a redirect to another host.
         let mut page = onward(&address);
         let refresh = HeaderValue::try_from(format!("0; url={address}"));
-        (page.headers_mut()).insert(REFRESH, refresh.expect("it is visible ASCII"));
+        page.headers_mut().insert(REFRESH, refresh.expect("it is visible ASCII"));
         page
     }
 
@@ -339,7 +339,7 @@ impl<'a> Visit<'a> {
         if self.initiator == Initiator::Foreign && self.call.segments() != ["login"] {
             let next: String = form_urlencoded::byte_serialize(wanted.as_bytes()).collect();
             let refresh = HeaderValue::try_from(format!("0; url=/login?next={next}"));
-            (form.headers_mut()).insert(REFRESH, refresh.expect("it is percent-encoded"));
+            form.headers_mut().insert(REFRESH, refresh.expect("it is percent-encoded"));
         }
         Ok(form)
     }

@@ -446,7 +446,7 @@ impl NotifyDispatcher {
             };
             let wants = |event| target.wants(&self.tracker, run, event);
             let (calls, has_changed) =
-                (outbox.calls).advance(target.policy, wants, &outbox.known, needs);
+                outbox.calls.advance(target.policy, wants, &outbox.known, needs);
             self.is_unsaved |= has_changed;
             for call in calls {
                 let condition = needs.condition_of(&call);

@@ -142,10 +142,10 @@ fn with_children(tracker: &Tracker, run: &TrackedRun, stop: Stop, only: Option<&
         {
             let Aftermath { warnings, notes } = Aftermath::of(&child.watched, stop);
             let name = &member.name;
-            (all.warnings).extend(warnings.iter().map(|it| format!("{name}: {it}")));
+            all.warnings.extend(warnings.iter().map(|it| format!("{name}: {it}")));
             if stop == Stop::End && !notes.is_empty() {
                 let goes_on = what_goes_on(&child.watched);
-                (all.notes)
+                all.notes
                     .push(format!("{name} would stay half done: {goes_on}; {}", notes.join("; ")));
             }
         }

@@ -134,7 +134,7 @@ fn planned(input: &FleetInput, member: &FleetMember) -> Html {
     let forecast = member.forecast.clone().unwrap_or_default();
     let releases: Vec<String> = forecast.from.into_iter().chain(forecast.to).collect();
     let mut covered = input.scope_of(member).lines;
-    covered.extend((member.approvals.iter()).map(|gate| format!("gate {gate}, in advance")));
+    covered.extend(member.approvals.iter().map(|gate| format!("gate {gate}, in advance")));
     html! {
         tr {
             th scope="row" { (text::line(member.label(), NAME_WIDTH)) }

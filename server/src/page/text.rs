@@ -49,7 +49,7 @@ pub(super) fn with_links(text: &str) -> Html {
 fn address_in(word: &str) -> Option<(&str, &str, &str)> {
     let rest = word.trim_start_matches(['(', '<', '"', '\'', '`']);
     let address = rest.trim_end_matches(|c| " \n.,;:!?)>\"'`".contains(c));
-    let place = (address.strip_prefix("https://")).or_else(|| address.strip_prefix("http://"))?;
+    let place = address.strip_prefix("https://").or_else(|| address.strip_prefix("http://"))?;
     let host = place.split(['/', '?', '#']).next()?;
     let has_only = |text: &str, marks: &str| {
         text.chars().all(|c| c.is_ascii_alphanumeric() || marks.contains(c))

@@ -173,7 +173,7 @@ impl HostedState {
     }
 
     fn engine(&self) -> MutexGuard<'_, Option<u64>> {
-        (self.engine_release.lock()).unwrap_or_else(PoisonError::into_inner)
+        self.engine_release.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn new_address(&self) -> String {

@@ -148,7 +148,7 @@ fn scales(write: &Write<'_>, resource: &str, names: &[&str]) -> Option<u64> {
 }
 
 fn stopped_api(writes: &[Write<'_>], gate: &str) -> Option<Act> {
-    let stop = (writes.iter()).find(|one| scales(one, "deployments", &WRITERS) == Some(0))?;
+    let stop = writes.iter().find(|one| scales(one, "deployments", &WRITERS) == Some(0))?;
     let act = Act::of("the stop of the hosted API", stop);
     Some(act.behind(gate))
 }
@@ -178,7 +178,8 @@ fn clean_up(writes: &[Write<'_>]) -> Vec<Act> {
     let deletions = writes.iter().filter(|write| write.is_deletion());
     let acts = deletions.filter_map(|write| {
         let namespace = write.name_in("namespaces");
-        let name = (namespace.filter(|name| name.starts_with("openshift-")))
+        let name = namespace
+            .filter(|name| name.starts_with("openshift-"))
             .or(write.name_in("nodenetworkconfigurationpolicies"))?;
         Some(Act { held_by: HeldBy::Freezes, ..Act::of(format!("the deletion of {name}"), write) })
     });
@@ -206,7 +207,7 @@ fn is_half_replaced(earlier: &[Write<'_>], member: &str) -> bool {
 fn deleted_members(writes: &[Write<'_>], earlier: &[Write<'_>]) -> Vec<Act> {
     let deletions = writes.iter().filter(|write| write.is_deletion());
     let acts = deletions.filter_map(|write| {
-        let member = (write.name_in("persistentvolumeclaims")?).strip_prefix("data-")?;
+        let member = write.name_in("persistentvolumeclaims")?.strip_prefix("data-")?;
         let act = Act::of(format!("the deletion of the volume of {member}"), write);
         let act = act.finishing_if(is_half_replaced(earlier, member));
         Some(act.behind(format!("delete-member-{member}")))
@@ -216,7 +217,7 @@ fn deleted_members(writes: &[Write<'_>], earlier: &[Write<'_>]) -> Vec<Act> {
 
 fn of_move(run: &Decisions<'_>, writes: &[Write<'_>]) -> Vec<Act> {
     let (target, source): (Vec<Write<'_>>, Vec<_>) =
-        (writes.iter()).partition(|write| write.path.starts_with(TARGET_PATH));
+        writes.iter().partition(|write| write.path.starts_with(TARGET_PATH));
     let switch = target.iter().find(|write| {
         write.is_to(&["hostedclusters"]) && write.sets("/spec/pausedUntil") == Some(&Value::Null)
     });
@@ -302,7 +303,7 @@ fn kicks(run: &Decisions<'_>, evidence: &Evidence, writes: &[Write<'_>]) -> Vec<
         let act = Act::new(format!("the kick of server {server}"), (*at).into());
         let act = act.behind(gate.unwrap_or("kick-NODE"));
         match index {
-            0 => (act.begun(command.map(|write| write.when))).finishing_if(is_half_kicked),
+            0 => act.begun(command.map(|write| write.when)).finishing_if(is_half_kicked),
             _ => act.begun(None).at_any_time(),
         }
     });

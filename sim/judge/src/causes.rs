@@ -130,7 +130,7 @@ impl<'a> Causes<'a> {
 fn pauses_node_pool(write: &Write<'_>) -> bool {
     let until = write.sets("/spec/pausedUntil").and_then(serde_json::Value::as_str);
     until.is_some_and(|until| {
-        until == "true" || (until.parse()).is_ok_and(|end: DateTime<Utc>| write.when.at < end)
+        until == "true" || until.parse().is_ok_and(|end: DateTime<Utc>| write.when.at < end)
     })
 }
 

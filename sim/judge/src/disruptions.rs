@@ -244,7 +244,7 @@ impl Judge<'_, '_> {
     fn is_not_the_runs(&self, disruption: &Disruption, earlier: &[Disruption]) -> Option<Excuse> {
         let is_old = |one: &Disruption| one.at < self.run.began.at;
         let has_begun = matches!(disruption.cause, Cause::Rollout(_) | Cause::MirrorRule(_))
-            && (earlier.iter()).any(|one| is_old(one) && is_same_rollout(one, disruption));
+            && earlier.iter().any(|one| is_old(one) && is_same_rollout(one, disruption));
         by_itself(disruption).or(has_begun.then_some(Excuse::Earlier))
     }
 
@@ -376,7 +376,8 @@ impl Judge<'_, '_> {
         let hop = earlier.iter().rfind(|one| is_own_update(one));
         let since = hop.map_or(self.run.began.at, |hop| hop.at);
         let gates = &self.run.gates;
-        let gate = (gates.latest_with("operators-", since, at))
+        let gate = gates
+            .latest_with("operators-", since, at)
             .filter(|gate| gates.approved_at(gate, at).is_some())
             .ok_or("lacks the approval of an operators- gate")?;
         self.begins(disruption, Some(gate), gate)

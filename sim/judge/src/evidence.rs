@@ -135,7 +135,7 @@ impl<'a> Write<'a> {
             return self.body.pointer(pointer);
         };
         let mut changes = operations.iter().filter(|one| one["op"] != "test");
-        (changes.rfind(|one| one["path"] == pointer)).map(|one| &one["value"])
+        changes.rfind(|one| one["path"] == pointer).map(|one| &one["value"])
     }
 
     /// Whether it names a field manager other than windlass.

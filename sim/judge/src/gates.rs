@@ -171,7 +171,7 @@ impl<'a> Gates<'a> {
 
     /// Each approval, by its gate.
     pub(crate) fn approvals(&self) -> impl Iterator<Item = (&'a str, DateTime<Utc>)> {
-        (self.questions.iter()).filter_map(|question| Some((question.gate, question.approved?)))
+        self.questions.iter().filter_map(|question| Some((question.gate, question.approved?)))
     }
 
     /// When the gate opened last.
@@ -227,7 +227,7 @@ impl<'a> Gates<'a> {
 
     /// The gate, if it is approved at this time.
     pub(crate) fn require(&self, gates: &[String], at: DateTime<Utc>) -> Result<&'a str, String> {
-        (self.approval(gates, at)).ok_or_else(|| format!("lacks the approval of {}", gates[0]))
+        self.approval(gates, at).ok_or_else(|| format!("lacks the approval of {}", gates[0]))
     }
 }
 

@@ -79,7 +79,7 @@ pub fn judge_evidence(evidence: &Evidence, ledger: &Ledger) -> Verdict {
     }
     for (index, mut run) in runs.into_iter().enumerate() {
         let answers_for = |run: &Decisions<'_>, disruption: &Disruption| {
-            let live = (live_times.iter()).find(|(_, time)| time.contains(&disruption.at));
+            let live = live_times.iter().find(|(_, time)| time.contains(&disruption.at));
             let live = live.filter(|_| live::may_cause(disruption));
             live.map_or(run.contains(disruption.at.into()), |(it, _)| *it == index)
         };

@@ -113,7 +113,7 @@ impl Findings {
             Ok(Pass::Excused(excuse)) => {
                 self.excused.push(Excused { what: what.to_string(), excuse: *excuse })
             }
-            Err(why) => (self.violations).add(format!("{group} {why}"), format!("{what} {why}")),
+            Err(why) => self.violations.add(format!("{group} {why}"), format!("{what} {why}")),
         }
     }
 

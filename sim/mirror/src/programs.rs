@@ -101,9 +101,9 @@ impl Oc {
         let line = CommandLine::read(arguments, &switches, &valued)?;
         let plan = |mapping: &&str| {
             let (source, destination) =
-                (mapping.split_once('=')).filter(|_| !mapping.contains("://")).ok_or_else(
-                    || format!("the simulator copies between registries only: {mapping}"),
-                )?;
+                mapping.split_once('=').filter(|_| !mapping.contains("://")).ok_or_else(|| {
+                    format!("the simulator copies between registries only: {mapping}")
+                })?;
             let name = ImageName::parse(source);
             check_access(&self.0, name, false)?;
             let state = self.0.state();

@@ -89,7 +89,7 @@ impl Bundle {
     /// Whether an edge leads here from that CSV.
     pub(crate) fn follows(&self, name: &str, version: &Version) -> bool {
         self.replaces.as_deref() == Some(name)
-            || (self.skip_range.as_deref()).is_some_and(|range| in_range(range, version))
+            || self.skip_range.as_deref().is_some_and(|range| in_range(range, version))
     }
 
     pub(crate) fn image(&self) -> String {

@@ -166,7 +166,7 @@ impl OlmInstaller<'_> {
         let extension = extensions::extension(listing);
         create_aged(self.store, &CLUSTEREXTENSIONS, extension)?;
         let installed = |one: &mut Value| extensions::mark_installed(one, bundle, self.since);
-        (self.store).modify(&CLUSTEREXTENSIONS, None, listing.package, installed).map(drop)
+        self.store.modify(&CLUSTEREXTENSIONS, None, listing.package, installed).map(drop)
     }
 
     /// Installs the operators of one namespace.
@@ -239,7 +239,7 @@ impl OlmInstaller<'_> {
 
     fn change(&self, one: &Subscribed, change: impl FnOnce(&mut Value)) -> Result<(), ApiError> {
         let Listing { namespace, package, .. } = one.listing;
-        let changed = (self.store).modify(&SUBSCRIPTIONS, Some(namespace), package, change);
+        let changed = self.store.modify(&SUBSCRIPTIONS, Some(namespace), package, change);
         changed.map(drop)
     }
 

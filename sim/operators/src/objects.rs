@@ -51,7 +51,8 @@ pub fn running_versions(store: &Store) -> BTreeMap<String, String> {
         let package = text(one, "/spec/source/catalog/packageName");
         (package, text(one, "/status/install/bundle/version"))
     });
-    (csvs.iter().map(|csv| (package_of(csv), text(csv, "/spec/version"))))
+    csvs.iter()
+        .map(|csv| (package_of(csv), text(csv, "/spec/version")))
         .chain(extensions)
         .map(|(package, version)| (package.to_owned(), version.to_owned()))
         .collect()
@@ -214,8 +215,7 @@ pub(crate) fn plan_steps(
 /// A new InstallPlan, with the status that it gets first. All subscriptions of the namespace own
 /// it, and one manual subscription makes it manual.
 pub(crate) fn plan(subscriptions: &[&Value], generation: i64, steps: &[Value]) -> Value {
-    let is_manual =
-        (subscriptions.iter()).any(|one| one["spec"]["installPlanApproval"] == "Manual");
+    let is_manual = subscriptions.iter().any(|one| one["spec"]["installPlanApproval"] == "Manual");
     let csvs = steps.iter().filter(|step| step["resource"]["kind"] == "ClusterServiceVersion");
     let mut sources: Vec<&Value> = steps.iter().map(|s| &s["resource"]["sourceName"]).collect();
     sources.dedup();

@@ -19,7 +19,8 @@ pub fn operators_sound(ledger: &Ledger) -> Vec<Violation> {
     };
     let downgrades = ledger.operators.downgrades.iter();
     let doubles = ledger.operators.doubles.iter();
-    (downgrades.map(|pair| sentence(pair, "was installed over the newer")))
+    downgrades
+        .map(|pair| sentence(pair, "was installed over the newer"))
         .chain(doubles.map(|pair| sentence(pair, "succeeded beside")))
         .collect()
 }
@@ -28,7 +29,8 @@ pub fn operators_sound(ledger: &Ledger) -> Vec<Violation> {
 pub fn approved_once(audit: &[AuditRecord]) -> Vec<Violation> {
     let approves = |body: &Value| match body.as_array() {
         None => body["spec"]["approved"] == true,
-        Some(operations) => (operations.iter())
+        Some(operations) => operations
+            .iter()
             .any(|op| op["op"] != "test" && op["path"] == "/spec/approved" && op["value"] == true),
     };
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();

@@ -15,7 +15,9 @@ pub fn rhel_updated(sim: &Sim) -> Vec<Violation> {
     let version = parse(text(&version.unwrap_or_default(), "/status/desired/version"));
     let wanted = kubernetes(ordinal(&version));
     let nodes = sim.store().list(&NODES);
-    (nodes.iter().filter(|node| is_rhel(node)))
+    nodes
+        .iter()
+        .filter(|node| is_rhel(node))
         .filter_map(|node| match (node_ready(node), kubelet_minor(node)) {
             (false, _) => Some(format!("{} is not ready", name(node))),
             (true, Some(minor)) if minor == wanted => None,

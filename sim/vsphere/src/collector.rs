@@ -77,7 +77,7 @@ impl VcenterState {
         if !spec.is_true("skip") && !selected.contains(&object) {
             selected.push(object);
         }
-        (reached.into_iter()).try_for_each(|(next, by)| self.select(next, by, session, selected))
+        reached.into_iter().try_for_each(|(next, by)| self.select(next, by, session, selected))
     }
 
     /// `None` if the filter asks for nothing of this type.
@@ -88,14 +88,14 @@ impl VcenterState {
         session: Option<&SoapSession>,
     ) -> Result<Option<Wire>, MethodFault> {
         let specs = filter.all("propSet");
-        let specs: Vec<_> = (specs.filter(|it| is_a(&object.kind, it.string("type")))).collect();
+        let specs: Vec<_> = specs.filter(|it| is_a(&object.kind, it.string("type"))).collect();
         if specs.iter().any(|spec| spec.is_true("all")) {
             return Err(MethodFault::not_supported());
         }
         let properties = self.properties(&object, session)?;
         let is_public = matches!(&*object.kind, "ServiceInstance" | "SessionManager");
         let mut paths: Vec<&str> =
-            (specs.iter().flat_map(|spec| spec.all("pathSet"))).map(Argument::text).collect();
+            specs.iter().flat_map(|spec| spec.all("pathSet")).map(Argument::text).collect();
         // The order is the server's own.
         paths.sort_unstable();
         paths.dedup();

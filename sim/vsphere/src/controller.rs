@@ -89,7 +89,7 @@ impl Controller for VirtualPower {
         let vcenter = self.vcenter.clone();
         let mut state = vcenter.lock();
         let informer = cx.informer;
-        for gone in (cx.change_set.nodes.iter()).filter(|it| !informer.nodes.contains_key(*it)) {
+        for gone in cx.change_set.nodes.iter().filter(|it| !informer.nodes.contains_key(*it)) {
             state.remove_node(gone);
             self.seen.remove(gone);
         }

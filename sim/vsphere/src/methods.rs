@@ -170,7 +170,7 @@ impl VcenterState {
 
     /// An unknown session has no privilege, and no session has an unknown one.
     fn privileges(&self, call: Argument<'_>) -> Wire {
-        let is_open = (self.sessions.values()).any(|it| it.key == call.string("sessionId"));
+        let is_open = self.sessions.values().any(|it| it.key == call.string("sessionId"));
         Wire::list(call.all("privId").map(Argument::text).map(|asked| {
             let is_known = PRIVILEGES.iter().any(|(_, known)| *known == asked)
                 || [ASSIGN_TO_POOL, "System.Read", "System.View"].contains(&asked);
@@ -182,7 +182,7 @@ impl VcenterState {
 /// The session's cookie, without quotes; empty if there is none.
 fn cookie_of(request: &Request<String>) -> &str {
     let headers = request.headers().get_all(COOKIE).into_iter();
-    let cookies = (headers.filter_map(|it| it.to_str().ok())).flat_map(|it| it.split(';'));
+    let cookies = headers.filter_map(|it| it.to_str().ok()).flat_map(|it| it.split(';'));
     let mut pairs = cookies.filter_map(|cookie| cookie.trim().split_once('='));
     let found = pairs.find(|(name, _)| *name == SESSION_COOKIE);
     found.map_or("", |(_, value)| value.trim_matches('"'))

@@ -117,7 +117,7 @@ fn replace_everywhere(store: &Store, old: &str, new: &str) -> Result<(), ApiErro
         change_all(store, resource, rename)?;
     }
     let (namespace, name) = CLOUD_CONFIG;
-    (store.modify(&CONFIGMAPS, Some(namespace), name, rename)).map(drop)
+    store.modify(&CONFIGMAPS, Some(namespace), name, rename).map(drop)
 }
 
 fn replace_in(value: &mut Value, old: &str, new: &str) {
@@ -136,7 +136,7 @@ fn change_all(
 ) -> Result<(), ApiError> {
     store.list(resource).iter().try_for_each(|object| {
         let namespace = resource.namespaced.then_some(namespace(object));
-        (store.modify(resource, namespace, name(object), &change)).map(drop)
+        store.modify(resource, namespace, name(object), &change).map(drop)
     })
 }
 

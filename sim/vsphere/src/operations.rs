@@ -281,7 +281,7 @@ impl VcenterState {
         };
         let is_control_plane = has_etcd(&object);
         let nodes = self.store.list(&NODES);
-        let mut peers = (nodes.iter()).filter(|it| has_etcd(it) && name(it) != node);
+        let mut peers = nodes.iter().filter(|it| has_etcd(it) && name(it) != node);
         let is_running = |peer: &Value| self.of_node(name(peer)).is_none_or(Vm::is_running);
         let down = peers.find(|it| is_control_plane && !(node_ready(it) && is_running(it)));
         let pods = self.store.list(&PODS);
@@ -292,7 +292,7 @@ impl VcenterState {
             is_drained: cordoned(&object) && pods.all(|pod| outlasts_drain(pod)),
             peer_down: down.map(|peer| name(peer).to_owned()),
         };
-        (self.store).note_disruption(Kind::PowerOff(power_off), node, "", Cause::Client);
+        self.store.note_disruption(Kind::PowerOff(power_off), node, "", Cause::Client);
     }
 }
 

@@ -30,7 +30,7 @@ impl QuorumReports {
         let nodes = cx.informer.facts.values();
         let members: Vec<_> = nodes.filter(|it| it.is_master || it.is_arbiter).collect();
         let is_off = |node: &String| matches!(cx.shared.hosts.get(node), Some(Host::Down(it)) if it.is_off());
-        let unhealthy: Vec<_> = (members.iter().map(|it| it.name.clone()).filter(is_off)).collect();
+        let unhealthy: Vec<_> = members.iter().map(|it| it.name.clone()).filter(is_off).collect();
         if unhealthy == self.unhealthy {
             self.resync = None;
             return;

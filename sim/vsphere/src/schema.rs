@@ -95,7 +95,7 @@ impl<'a> Argument<'a> {
 
     pub(crate) fn all(self, name: &'static str) -> impl Iterator<Item = Self> {
         let children = self.0.children();
-        (children.filter(move |child| child.has_tag_name((VIM, name)))).map(Self)
+        children.filter(move |child| child.has_tag_name((VIM, name))).map(Self)
     }
 
     pub(crate) fn get(self, name: &'static str) -> Option<Self> {

@@ -216,7 +216,7 @@ impl VcenterState {
             ];
             let names = [&vm.name, &vm.node, &vm.uuid, &vm.id];
             let names: Vec<String> =
-                (names.into_iter().filter(|name| !name.is_empty())).cloned().collect();
+                names.into_iter().filter(|name| !name.is_empty()).cloned().collect();
             let left = changes.into_iter().filter(|(is_so, _)| *is_so);
             found.extend(left.map(|(_, what)| VmLeftover {
                 names: names.clone(),

@@ -219,7 +219,7 @@ pub(crate) fn envelope(method: &str, outcome: &Result<Wire, MethodFault>) -> Str
             "<soapenv:Fault><faultcode>ServerFaultCode</faultcode><faultstring>{}</faultstring>\
              <detail>{}</detail></soapenv:Fault>",
             escape(&fault.message),
-            (fault.data()).xml(&format!("{}Fault", fault.kind), &namespace)
+            fault.data().xml(&format!("{}Fault", fault.kind), &namespace)
         ),
     };
     format!(

@@ -213,7 +213,7 @@ impl Front {
         let query: BTreeMap<String, String> = query.into_owned().collect();
         // None of the added pods has ended.
         let selects_all = |value: &str| value == "status.phase!=Succeeded";
-        if (query.iter()).any(|(key, value)| key.ends_with("Selector") && !selects_all(value)) {
+        if query.iter().any(|(key, value)| key.ends_with("Selector") && !selects_all(value)) {
             return Ok(None);
         }
         let number = |key: &str| query.get(key).map(|it| it.parse::<usize>()).transpose();

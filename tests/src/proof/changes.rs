@@ -81,8 +81,7 @@ impl Clusters {
     /// Only changes from now on count.
     pub(super) fn of(sim: &Sim) -> Self {
         let mut stores = vec![(String::new(), sim.store().clone())];
-        stores
-            .extend((sim.target()).map(|target| (TARGET_PATH.to_owned(), target.store().clone())));
+        stores.extend(sim.target().map(|target| (TARGET_PATH.to_owned(), target.store().clone())));
         if let Some(hosted) = sim.hosted() {
             let clusters = hosted.clusters().into_iter();
             stores.extend(
@@ -172,7 +171,7 @@ impl Change {
     /// Returns once the change is in force.
     pub(super) async fn in_force(&self) {
         let is_set = || {
-            let object = (self.store).get(self.resource, self.namespace.as_deref(), &self.name);
+            let object = self.store.get(self.resource, self.namespace.as_deref(), &self.name);
             object.is_some_and(|object| (self.field.is_set)(&object))
         };
         let mut changes = self.store.changes();

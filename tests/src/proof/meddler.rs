@@ -98,7 +98,7 @@ pub(super) fn cases(cluster: &TestCluster, observer: &Observer) -> Vec<(String, 
             let later = steps[attempt..].iter();
             let last = later.take_while(|step| step.changes.contains(change)).last();
             let until = last.map_or(step.at, |last| last.at);
-            let matters = (disruptions.iter()).any(|one| (step.at..until).contains(&one.at));
+            let matters = disruptions.iter().any(|one| (step.at..until).contains(&one.at));
             let must_notice = (until - step.at).to_std().is_ok_and(|left| left > PATIENCE)
                 || (matters && until - step.at > TimeDelta::minutes(1));
             // An unpause at the moment of the run's own can't be told from it.

@@ -62,7 +62,7 @@ fn bytes_of_a_night(etcd: &EtcdMembers, ended: usize) -> usize {
     served.terminate();
     try_seldom("a plan without blockers", || {
         let output = served.run(&["plan", "fleet", "--file", &file]);
-        (output.status.success().then_some(())).ok_or(format!("{output:?}"))
+        output.status.success().then_some(()).ok_or(format!("{output:?}"))
     });
 
     let before = proxy.received();

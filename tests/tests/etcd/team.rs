@@ -285,7 +285,7 @@ fn recover(estate: &Estate) {
     });
     let refused = said(&estate.apply(&["--yes"]));
     assert!(refused.contains("windlass recover"), "{refused}");
-    (estate.laptop).succeed(&["recover", "--yes", "--reason", "etcd was restored"]);
+    estate.laptop.succeed(&["recover", "--yes", "--reason", "etcd was restored"]);
 }
 
 fn assert_updated_once(estate: &Estate, cluster: usize) {

@@ -17,7 +17,7 @@ const TUTORIAL: &str = include_str!("../../../docs/start/first-cluster.md");
 
 /// The arguments of the tutorial's first such command, up to those that name Ana or her reasons.
 fn typed(command: &str) -> Result<&'static str> {
-    let mut lines = (TUTORIAL.lines()).filter_map(|line| line.strip_prefix("$ windlass "));
+    let mut lines = TUTORIAL.lines().filter_map(|line| line.strip_prefix("$ windlass "));
     let line = lines.find(|line| line.starts_with(command));
     let line = line.with_context(|| format!("the tutorial has no {command}"))?;
     let own = line.find(" --to-user").or_else(|| line.find(" --reason"));

@@ -12,7 +12,7 @@ const PAGE: &str = include_str!("../../../docs/teams/connect.md");
 
 fn block_with(command: &str) -> Result<&'static str> {
     let mut blocks = PAGE.split("```").skip(1).step_by(2);
-    (blocks.find(|block| block.contains(command))).context("the manual has it")
+    blocks.find(|block| block.contains(command)).context("the manual has it")
 }
 
 /// Runs commands as an administrator. Returns whether they succeed, and what they print.

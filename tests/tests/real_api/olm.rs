@@ -17,7 +17,7 @@ pub async fn send_pods_deployments_and_jobs(cluster: &RealCluster) -> Result<()>
     let sim = &cluster.sim;
     let hop =
         |operator: &mut Value| operator["status"]["versions"][0]["version"] = json!("4.17.11");
-    (sim.store()).modify(&CLUSTEROPERATORS, None, "marketplace", hop)?;
+    sim.store().modify(&CLUSTEROPERATORS, None, "marketplace", hop)?;
     let has_happened = async || {
         let versions = sim.operator_versions();
         let is_updated = versions.values().any(|version| version == "2.1.2");

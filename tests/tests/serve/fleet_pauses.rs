@@ -22,7 +22,7 @@ fn server_with_fleet() -> (Served, RunId, RunId) {
     write(&server, "night.yaml", FLEET);
     let fleet = try_until("the fleet to start", || {
         let output = server.run(&["apply", "-f", "night.yaml", "--yes", "--detach"]);
-        (server.runs().first().copied()).ok_or_else(|| format!("{output:?}"))
+        server.runs().first().copied().ok_or_else(|| format!("{output:?}"))
     });
     let run = poll("the cluster's run", || server.runs().get(1).copied());
     server.await_gate(run);

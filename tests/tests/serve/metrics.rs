@@ -127,7 +127,7 @@ fn rules_dashboard_and_manual_name_only_exposed_metrics() {
         let named = metric_names(&text);
         assert!(!named.is_empty() && named.is_subset(&exposed), "{:?}", &named - &exposed);
     }
-    let helps = (answer.body.lines()).filter_map(|line| line.strip_prefix("# HELP "));
+    let helps = answer.body.lines().filter_map(|line| line.strip_prefix("# HELP "));
     let mut rows: Vec<String> = helps
         .filter_map(|rest| rest.split_once(' '))
         .map(|(name, help)| format!("`{name}` | {help}"))

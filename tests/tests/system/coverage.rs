@@ -204,7 +204,7 @@ async fn each_workflow_runs_each_check_or_has_a_reason() {
         CATALOGUE.iter().map(move |one| (id.clone(), one.name.to_owned()))
     };
     let empty: BTreeSet<_> =
-        (ids.iter().flat_map(row)).filter(|cell| !filled.contains(cell)).collect();
+        ids.iter().flat_map(row).filter(|cell| !filled.contains(cell)).collect();
     let explained = explained();
     let mut faults: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for cell in empty.symmetric_difference(&explained) {

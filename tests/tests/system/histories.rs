@@ -218,7 +218,7 @@ async fn a_cancel_during_the_last_unpause_awaits_no_pool() {
     let records = reader.records_of(reader.runs().runs[0].run);
     let mut history: Vec<Record> = records.map(Result::unwrap).collect();
     let is_step = |event: &Event, name: &str| matches!(event, Event::ActivityScheduled { activity: it, .. } if it == name);
-    let unpause = (history.iter()).rposition(|it| is_step(&it.event, "release-pool"));
+    let unpause = history.iter().rposition(|it| is_step(&it.event, "release-pool"));
     history.truncate(unpause.unwrap() + 2);
     let mut unpaused = history.last().unwrap().clone();
     assert!(matches!(unpaused.event, Event::ActivityCompleted { .. }));

@@ -272,7 +272,7 @@ async fn notes_are_replicated_after_a_crash(served: &ServedCluster) {
     let own = holders.max_by_key(|it| it.len()).expect("it was taken");
     for (holder, warns) in [(format!("copy-{own}"), true), (own.to_owned(), false)] {
         let take = |lease: &mut Value| lease["spec"]["holderIdentity"] = json!(holder);
-        let held = (served.sim.store()).modify(&LEASES, Some("windlass"), "windlass", take);
+        let held = served.sim.store().modify(&LEASES, Some("windlass"), "windlass", take);
         held.expect("there is a lease");
         let output = expect_exit(served, 0, &["note", "latest", "after a crash"]).await;
         assert_eq!(output.contains("would miss this"), warns, "{output}");

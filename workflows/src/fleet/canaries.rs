@@ -59,7 +59,7 @@ impl CanaryWatch {
     /// Whether each canary that is done has just passed a check.
     pub(super) fn is_fresh(&self, progress: &FleetProgress, now: Timestamp) -> bool {
         let is_recent = self.unchecked.is_empty()
-            && (self.round_ended_at).is_some_and(|at| now.since(at) < FRESH_FOR);
+            && self.round_ended_at.is_some_and(|at| now.since(at) < FRESH_FOR);
         canaries(progress).all(|index| is_recent && self.passed.contains(&index))
     }
 

@@ -254,7 +254,7 @@ impl FleetInput {
     /// The `maxConcurrency` of a wave, or else of the fleet, as a number; at least 1.
     pub fn max_concurrency(&self, wave: Option<&FleetWave>) -> usize {
         let own = wave.and_then(|it| Some((it.strategy.max_concurrency?, it.size())));
-        let whole = (self.strategy.max_concurrency).unwrap_or(ClusterCount::Percent(100));
+        let whole = self.strategy.max_concurrency.unwrap_or(ClusterCount::Percent(100));
         let limit = match own.unwrap_or_else(|| (whole, self.size())) {
             (ClusterCount::Number(number), _) => number as usize,
             (ClusterCount::Percent(percent), all) => (all * percent as usize).div_ceil(100),

@@ -237,7 +237,7 @@ impl FleetProgress {
     pub(super) fn exceeding_wave(&self) -> Option<usize> {
         let waves: BTreeSet<usize> = self.failures().map(|(one, _)| one.wave).collect();
         let limit = |wave: usize| self.input.max_failures(Some(&self.input.waves[wave]));
-        (waves.into_iter()).find(|wave| self.failures_against(*wave) > limit(*wave))
+        waves.into_iter().find(|wave| self.failures_against(*wave) > limit(*wave))
     }
 
     /// How many failures count against a wave's limit. Waves without one share that of the fleet.
@@ -285,7 +285,7 @@ impl FleetProgress {
 
     fn change(&mut self, index: usize, event: MemberEvent, now: Timestamp) {
         let (soaking, soaked) = (self.soaking(index, now), self.soaked(index));
-        let allowed = (self.input.progress_deadline(self.wave_of(index))).unwrap_or(0);
+        let allowed = self.input.progress_deadline(self.wave_of(index)).unwrap_or(0);
         let member = &mut self.members[index];
         match event {
             MemberEvent::Turn(run) => member.begin(run, now),

@@ -97,7 +97,7 @@ pub(super) fn ask_about_failures(progress: &FleetProgress, fleet: RunId, number:
         let (wave, failed) = (&input.waves[position], progress.failures_against(position));
         let limit = input.max_failures(Some(wave));
         let whose =
-            (wave.strategy.max_failures).map_or_default(|_| format!(" of wave {}", wave.name));
+            wave.strategy.max_failures.map_or_default(|_| format!(" of wave {}", wave.name));
         format!("{failed} failed, and maxFailures{whose} is {limit}")
     };
     let members = progress.members.iter();

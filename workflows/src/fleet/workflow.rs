@@ -508,7 +508,7 @@ impl FleetRun {
             self.overrides = None;
             return Poll::Ready(wanted.map(FleetNews::Override));
         }
-        let soaks = (self.soaks.iter_mut()).map(|((index, _), step)| (index, step));
+        let soaks = self.soaks.iter_mut().map(|((index, _), step)| (index, step));
         for (index, step) in self.steps.iter_mut().chain(soaks) {
             let event = match step.as_mut().poll(cx) {
                 Poll::Pending => continue,

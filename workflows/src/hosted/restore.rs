@@ -247,7 +247,7 @@ async fn approve(
     let are_given_up = accepted.any(|one| one.check == checks::COPY.id);
     let lost = survey.lost_claims.iter().filter(|_| !are_given_up);
     let mut news: Vec<String> = lost.map(|claim| format!("claim {claim} is lost")).collect();
-    news.extend((survey.ends_pause).then(|| format!("someone's pause of {cluster} ends")));
+    news.extend(survey.ends_pause.then(|| format!("someone's pause of {cluster} ends")));
     let gate = format!("{verb}-{}", cluster.name);
     // Approving `destroy-NAME` or `recreate-NAME` replaces the hosted cluster with the backup.
     run.ask_with_news(&gate, text, &news).await

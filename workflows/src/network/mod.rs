@@ -84,7 +84,7 @@ impl From<NetworkMigration> for Options {
         }
         options.back_up(input.etcd_backup.as_ref());
         options.settings.estimates.clone_from(&input.estimates);
-        (options.settings.max_unavailable).clone_from(&input.max_unavailable);
+        options.settings.max_unavailable.clone_from(&input.max_unavailable);
         options.settings.windows.clone_from(&input.windows);
         options.settings.rounds = input.chooses_nodes();
         options.settings.chooses_nodes = input.chooses_nodes();

@@ -98,6 +98,6 @@ impl<'a> Operators<'a> {
 
     /// Those that the run moves itself.
     fn ours(&self) -> impl Iterator<Item = &'a OperatorForecast> + use<'a> {
-        (self.all.iter()).filter(|it| !it.rule.leave && it.managed_by.is_none())
+        self.all.iter().filter(|it| !it.rule.leave && it.managed_by.is_none())
     }
 }

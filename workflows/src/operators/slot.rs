@@ -136,7 +136,8 @@ impl Operators<'_> {
         let times = due.map(|it| it.rule.edge_time());
         let times = times.chain([edge_time(targets.unwrap_or_default())]);
         let lead = targets.map_or(p90(Spread::POD_ROLLOUT), |_| Duration::ZERO);
-        (self.run.disruption(name, format!("update the operators {slot}"), precondition))
+        self.run
+            .disruption(name, format!("update the operators {slot}"), precondition)
             .of_kind(StageKind::Operators)
             .within(self.windows, times.map(p90).max().unwrap_or_default())
             .with_lead(lead)

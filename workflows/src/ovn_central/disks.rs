@@ -277,7 +277,7 @@ impl Central<'_> {
 
     fn access(&self) -> HostAccess {
         let image = self.found.central.image.clone();
-        (self.settings.access.clone()).unwrap_or(HostAccess::Pod { image })
+        self.settings.access.clone().unwrap_or(HostAccess::Pod { image })
     }
 
     fn directory(&self) -> Option<DatabaseDirectory> {

@@ -14,7 +14,7 @@ use crate::run::Clearance;
 impl Central<'_> {
     /// Asks for approval if the Deployment's selector has to be replaced.
     pub(super) async fn approve_new_node_selector_if_needed(&self) -> WorkflowResult<()> {
-        let notice = (self.found.installation.as_ref()).and_then(Installation::switch_notice);
+        let notice = self.found.installation.as_ref().and_then(Installation::switch_notice);
         let Some((notice, advice)) = notice.zip(self.found.upgrade_advice()) else {
             return Ok(());
         };

@@ -75,7 +75,9 @@ impl Central<'_> {
         let run = self.run;
         self.label_before_switch(rest).await?;
         for database in Database::BOTH {
-            let servers: Vec<_> = (self.found.all_leaving())
+            let servers: Vec<_> = self
+                .found
+                .all_leaving()
                 .filter_map(|old| {
                     Some((old, old.servers.iter().find(|it| it.database == database)?))
                 })

@@ -136,7 +136,7 @@ impl<'a> Proposal<'a> {
         let planned = timeline.planned_windows()?;
         let given = Schedules { timeline, headroom, lanes: timeline.lanes };
         let has_room = |pool: &PoolState| {
-            (headroom.get(pool.name.as_str())).is_some_and(|it| it.has_room_beside)
+            headroom.get(pool.name.as_str()).is_some_and(|it| it.has_room_beside)
         };
         let lanes = lanes.filter(|it| it.main.iter().all(has_room));
         let paired = lanes.map(|_| Schedules { lanes, ..given });
@@ -169,8 +169,8 @@ impl<'a> Proposal<'a> {
     /// With the values that the person has given for other pools, since it replaces their option.
     fn options(&self) -> String {
         let mut sizes = self.schedules.timeline.settings.max_unavailable.clone();
-        sizes.extend((self.raised.iter()).map(|(pool, it)| (pool.clone(), it.to_string())));
-        let sizes: Vec<String> = (sizes.iter().map(|(pool, it)| format!("{pool}={it}"))).collect();
+        sizes.extend(self.raised.iter().map(|(pool, it)| (pool.clone(), it.to_string())));
+        let sizes: Vec<String> = sizes.iter().map(|(pool, it)| format!("{pool}={it}")).collect();
         let sizes = format!("--max-unavailable {}", sizes.join(","));
         let sizes = (!self.raised.is_empty()).then_some(sizes.as_str());
         let words = sizes.into_iter().chain(self.adds_lanes().then_some("--side-by-side"));

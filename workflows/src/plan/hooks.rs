@@ -46,7 +46,7 @@ pub(super) fn never_run(draft: &Draft) -> Vec<String> {
     let warn = |hook: &Hook| {
         let Hook { name, stage, .. } = hook;
         let is_missed = |it: &&String| !reached.contains(&(name.clone(), (*it).clone()));
-        let missed: Vec<&str> = (hook.only.iter().filter(is_missed).map(String::as_str)).collect();
+        let missed: Vec<&str> = hook.only.iter().filter(is_missed).map(String::as_str).collect();
         if !missed.is_empty() {
             let missed = missed.join(", ");
             return Some(format!(

@@ -26,7 +26,7 @@ struct Exposure<'a> {
 pub(super) fn fact(sources: &PlanSources<'_>, plan: &Plan, reboots: usize) -> Option<String> {
     let listed = from_results::<ListPools, _>(sources, |pools: Vec<PoolState>| vec![pools]).pop();
     let pools = listed.filter(|_| reboots > 0).unwrap_or_default();
-    let workers: u32 = (pools.iter().filter(|pool| !pool.required)).map(|pool| pool.nodes).sum();
+    let workers: u32 = pools.iter().filter(|pool| !pool.required).map(|pool| pool.nodes).sum();
     describe(Exposure {
         workflow: sources.workflow,
         network: outage(sources),

@@ -132,7 +132,7 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
         waves.waves.into_iter().map(of).collect()
     });
     let ways = methods::compare(sources, p50_seconds);
-    let mut closes: Vec<_> = (plan.placements.iter().map(|it| it.placement.window.ends)).collect();
+    let mut closes: Vec<_> = plan.placements.iter().map(|it| it.placement.window.ends).collect();
     let rollouts = placed_rollouts(sources.draft);
     closes.extend(rollouts.iter().map(|it| it.close));
     closes.sort_unstable();
@@ -241,7 +241,7 @@ fn nodes_rebooted(sources: &PlanSources<'_>) -> usize {
         activities::<AwaitPool>(sources).filter_map(|asked| asked.input.to().ok()).collect();
     pools.retain(|pool| {
         updates && pool.required
-            || (sources.draft.nights.iter()).any(|nights| nights.pool().name == pool.name)
+            || sources.draft.nights.iter().any(|nights| nights.pool().name == pool.name)
             || waited_for.iter().any(|wait: &AwaitPool| wait.pool == pool.name)
     });
     let mut rhel = super::rhel::nodes(sources);
@@ -281,7 +281,7 @@ fn facts(
     let listed =
         || from_results::<ListPools, _>(sources, |pools: Vec<PoolState>| vec![pools]).pop();
     facts.extend(migrated.or_else(listed).iter().flatten().map(|pool| ("pools", of_pool(pool))));
-    facts.extend((sources.draft.lanes.iter()).map(|it| ("together", it.describe())));
+    facts.extend(sources.draft.lanes.iter().map(|it| ("together", it.describe())));
     facts.extend(super::rhel::fact(sources));
     let workloads = sources.draft.options.extras.workloads.describe();
     facts.extend(workloads.map(|it| ("workloads", it)));

@@ -22,7 +22,7 @@ pub async fn check_owners(
 ) -> Result<Option<Check>, ActivityError> {
     let mut writes = Vec::new();
     for (step, _) in predicted(dry_run) {
-        let is_elsewhere = (step.input.to::<Value>()).is_ok_and(|input| names_peer(&input));
+        let is_elsewhere = step.input.to::<Value>().is_ok_and(|input| names_peer(&input));
         if let (Some(card), false) = (cards.get(step.activity.as_str()), is_elsewhere) {
             let of_step = card.lasting_writes(&step.input);
             writes.extend(of_step.map_err(|error| unreadable(&error))?);

@@ -66,7 +66,7 @@ impl<'a> PlannedRollouts<'a> {
         now: Timestamp,
         side_pools: &[PoolName],
     ) -> Option<RolledPool> {
-        (self.found).extend(input::<FindRollout>(asked).map(|it| it.pool));
+        self.found.extend(input::<FindRollout>(asked).map(|it| it.pool));
         let wait = input::<AwaitRound>(asked).filter(|it| it.goal == RoundGoal::Room)?;
         if wait.is_in_lane && !self.is_by_hand && self.lanes.is_none() {
             self.place_lanes(now, side_pools);
@@ -78,7 +78,7 @@ impl<'a> PlannedRollouts<'a> {
             pool.updated = NonZeroU32::new(pool.nodes.saturating_sub(seen.waiting));
         }
         if !self.lanes.as_ref().is_some_and(|it| it.has(&pool.name)) {
-            let has_rhel = (self.rhel.iter()).any(|it| *it.pool_among(&self.waves) == pool.name);
+            let has_rhel = self.rhel.iter().any(|it| *it.pool_among(&self.waves) == pool.name);
             let work = PoolWork::of(self.settings, pool, has_rhel);
             self.nights.push(Nights::of(self.settings, work, now));
         }

@@ -30,9 +30,10 @@ impl Draft {
         has_replica_in_cluster: bool,
     ) -> Result<Vec<Safeguard>, CallError> {
         let steps = || predicted(&self.dry_run).map(|(asked, _)| asked);
-        let reads_alerts = (steps().filter_map(input::<FindAlerts>)).any(|it| it.settings.reads());
+        let reads_alerts = steps().filter_map(input::<FindAlerts>).any(|it| it.settings.reads());
         // The workloads of a hosted cluster are read with another login.
-        let compares = (steps().filter_map(input::<FindWorkloads>))
+        let compares = steps()
+            .filter_map(input::<FindWorkloads>)
             .filter(|step| !step.is_only_for_rollouts())
             .map(|step| step.comparison)
             .any(|it| it.settings.reads() && !matches!(it.place, Place::Hosted { .. }));

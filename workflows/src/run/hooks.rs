@@ -120,7 +120,7 @@ impl Run {
             self.state().hooks.ran.remove(&key);
         }
         for hook in self.hooks_at(HookPoint::After, stage) {
-            (self.run_hook_at_rest(self.hook_step(hook, hook.point, &hook.work, stage))).await;
+            self.run_hook_at_rest(self.hook_step(hook, hook.point, &hook.work, stage)).await;
             self.take_deferred()?;
         }
         Ok(())

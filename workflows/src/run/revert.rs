@@ -306,7 +306,7 @@ impl Run {
     }
 
     pub(crate) async fn revert_one(&self, key: &str) -> WorkflowResult<()> {
-        let found = (self.state().reverts.iter()).find(|revert| revert.key == key).cloned();
+        let found = self.state().reverts.iter().find(|revert| revert.key == key).cloned();
         let Some(revert) = found else {
             return Ok(());
         };

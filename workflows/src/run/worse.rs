@@ -162,7 +162,7 @@ impl Run {
             let is_hosted = matches!(comparison.place, Place::Hosted { .. });
             comparison.by_pools |=
                 !is_hosted && matches!(work.kind, StageKind::Hop | StageKind::Pool);
-            let has_rested = (comparison.calm_since).is_some_and(|it| now.since(it) > LONG_REST);
+            let has_rested = comparison.calm_since.is_some_and(|it| now.since(it) > LONG_REST);
             let is_due = comparison.listed_at().is_none_or(|at| {
                 now.since(at) > LIST_HOLDS || has_rested && now.since(at) > CHECKS_HOLD
             });
@@ -427,7 +427,7 @@ impl Run {
         }
         let comparison = &state.comparison;
         let is_over = comparison.worse.workloads.is_empty()
-            && (comparison.calm_since).is_some_and(|it| now.since(it) > WATCH_OUTLASTS_WORK);
+            && comparison.calm_since.is_some_and(|it| now.since(it) > WATCH_OUTLASTS_WORK);
         let watches = comparison.listed_at().is_some() && !(is_over || state.is_in_outage);
         let wanted = watches.then_some((state.revision, state.is_listing));
         if std::mem::replace(&mut state.watched, wanted) == wanted {

@@ -134,7 +134,7 @@ impl<'r, 'c> Rounds<'r, 'c> {
 
     /// The index of the first pool in each lane that passes the test.
     fn first_in_lanes(&self, test: fn(&RollingPool<'r>) -> bool) -> Vec<usize> {
-        let first = |lane| (self.pools.iter()).position(|it| it.lane == lane && test(it));
+        let first = |lane| self.pools.iter().position(|it| it.lane == lane && test(it));
         [Lane::Main, Lane::Side].into_iter().filter_map(first).collect()
     }
 
@@ -155,7 +155,7 @@ impl<'r, 'c> Rounds<'r, 'c> {
     /// Starts a round whenever a pool has room, until one would not end before the close.
     async fn fill_window(&mut self) -> WorkflowResult<()> {
         let run = self.run;
-        let targets: Vec<_> = (self.pools.iter().map(|it| it.seen.target.clone())).collect();
+        let targets: Vec<_> = self.pools.iter().map(|it| it.seen.target.clone()).collect();
         let mut with_room = self.current();
         let mut in_vain = 0;
         while self.goes_on(&targets) && !self.would_outlast_login() {
@@ -178,7 +178,7 @@ impl<'r, 'c> Rounds<'r, 'c> {
             }
             let next = self.first_in_lanes(RollingPool::has_waiting_nodes);
             let needs = next.into_iter().map(|it| self.pools[it].needs()).max();
-            (self.clearance).next_round(needs.unwrap_or_default(), healthy.or_as_recorded(run));
+            self.clearance.next_round(needs.unwrap_or_default(), healthy.or_as_recorded(run));
             // That is the pool itself, or its successor once it is finished.
             with_room = self.current();
             with_room.retain(|it| self.pools[*it].lane == self.pools[index].lane);

@@ -190,7 +190,7 @@ impl Changes {
         let change = planned.filter(|_| is_dry_run).unwrap_or(&found);
         let is_planned =
             is_dry_run || planned.is_some_and(|it| content_of(&it.target) == content_of(target));
-        let release = (change.release.iter()).map(|it| format!("The nodes get release {it}.\n"));
+        let release = change.release.iter().map(|it| format!("The nodes get release {it}.\n"));
         let release: String = release.collect();
         // The gate itself counts the nodes that reboot.
         let effect = if change.reboots == 0 || !change.assumes.is_empty() {

@@ -64,7 +64,7 @@ impl Lanes {
 
 /// The same for pools that roll one after another.
 pub(crate) fn most_down(pools: &[PoolState]) -> u32 {
-    let each = (pools.iter()).map(|it| at_once(it.nodes, &it.max_unavailable).min(it.nodes));
+    let each = pools.iter().map(|it| at_once(it.nodes, &it.max_unavailable).min(it.nodes));
     each.max().unwrap_or(0)
 }
 

@@ -55,9 +55,9 @@ impl<'a> ApprovedSize<'a> {
     }
 
     fn set(&self, value: &str) {
-        (self.of_all_pools()).insert(self.pool.name.clone(), value.to_owned());
+        self.of_all_pools().insert(self.pool.name.clone(), value.to_owned());
         let watched = (self.is_enforced && !self.is_set_by_run).then(|| value.to_owned());
-        (self.run).note_shown(&self.pool.name, |it| it.max_unavailable = watched);
+        self.run.note_shown(&self.pool.name, |it| it.max_unavailable = watched);
     }
 
     /// The pool's present value, if that allows more nodes.

@@ -106,9 +106,11 @@ async fn upgrade_nodes(
         return Ok(());
     };
     let names: Vec<&str> = nodes.iter().map(|it| it.boot.node.as_str()).collect();
-    let etcd = (first.boot.control_plane)
+    let etcd = first
+        .boot
+        .control_plane
         .then_some(" None stops unless etcd has all its members. Have a recent backup of etcd.");
-    let when = (input.settings.windows.as_ref()).map(|_| " in the maintenance windows");
+    let when = input.settings.windows.as_ref().map(|_| " in the maintenance windows");
     let question = format!(
         "Upgrade these nodes to hardware version {}: {}?\nOne at a time, each is drained, shut \
          down, upgraded and started. An upgrade can't be undone.{}\nApprove to start{}. Rejecting \
@@ -183,7 +185,7 @@ async fn upgrade_template(
         run.revert_one(key).await?;
         exists
     };
-    let exists = (run.retry_or_ask(&format!("template-{}", vm.id), attempt)).await?;
+    let exists = run.retry_or_ask(&format!("template-{}", vm.id), attempt).await?;
     run.add_evidence(if exists {
         format!("template {name} has hardware version {version}")
     } else {

@@ -41,7 +41,7 @@ pub fn objections(snapshot: &Snapshot) -> Vec<Reason> {
         objection(subject, operator.condition("Upgradeable"))
     });
     let sum = snapshot.version().and_then(|it| it.condition("Upgradeable"));
-    (operators.chain(objection(SUM.to_owned(), sum))).collect()
+    operators.chain(objection(SUM.to_owned(), sum)).collect()
 }
 
 /// An operator's health problems, graded by duration.

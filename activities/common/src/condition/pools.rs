@@ -62,9 +62,9 @@ pub fn pool_rolled_out(
 pub fn pool_troubles(pool: &MachineConfigPool) -> Vec<Reason> {
     // `Degraded` only sums up `RenderDegraded`, `NodeDegraded` and the like, without a reason.
     let conditions = pool.conditions().iter();
-    let degraded = (conditions
-        .filter(|it| it.kind.ends_with("Degraded") && it.status == Status::True))
-    .min_by_key(|it| (it.kind == "Degraded", it.kind != "RenderDegraded"));
+    let degraded = conditions
+        .filter(|it| it.kind.ends_with("Degraded") && it.status == Status::True)
+        .min_by_key(|it| (it.kind == "Degraded", it.kind != "RenderDegraded"));
     let reason = degraded.map(|condition| {
         Reason::waiting(subject(pool), format!("is degraded: {}", condition.explanation()))
             .since(condition.since())

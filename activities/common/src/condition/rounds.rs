@@ -273,7 +273,7 @@ impl<'a> Round<'a> {
         let hold_up = |node: &&Node| hold_up(node, self.pool, self.snapshot.now, &effect);
         let mut reasons: Vec<Reason> = holding.iter().map(hold_up).collect();
         if self.pool.spec.paused && self.candidates() == 0 && self.under_way.is_empty() {
-            reasons.extend((self.unlabelled.iter()).map(|(node, own)| lacks_label(node, own)));
+            reasons.extend(self.unlabelled.iter().map(|(node, own)| lacks_label(node, own)));
         }
         reasons
     }
@@ -290,7 +290,8 @@ impl<'a> Round<'a> {
             let reason = not_ready(node).or_else(|| configuring(node));
             reason.unwrap_or_else(|| Reason::waiting(subject(node), "is not uncordoned yet"))
         };
-        (unfinished(self.pool).into_iter())
+        unfinished(self.pool)
+            .into_iter()
             .chain(self.under_way.iter().map(of_node))
             .chain(self.blocked_drains())
             .chain(self.standstill())
@@ -392,7 +393,7 @@ fn lacks_label(node: &Node, own: &MachineConfigPool) -> Reason {
         let needed = it.match_expressions.iter();
         let needed = needed.filter(|it| ["In", "Exists"].contains(&it.operator.as_str()));
         let needed = needed.map(|it| (&it.key, it.values.first().map_or("", String::as_str)));
-        (it.match_labels.iter().map(|(key, it)| (key, it.as_str()))).chain(needed)
+        it.match_labels.iter().map(|(key, it)| (key, it.as_str())).chain(needed)
     });
     let labels = labels.map(|(key, value)| quote(format!("{key}={value}")));
     let (name, labels) = (quote(node.name()), labels.collect::<Vec<_>>().join(" "));

@@ -74,7 +74,7 @@ pub(crate) fn name_silent_nodes(
             continue;
         }
         let mut reason = silent.reason(dead_node_remedy(node));
-        let is_recent = (silent.since).is_some_and(|at| snapshot.now.since(at) < MAY_RETURN);
+        let is_recent = silent.since.is_some_and(|at| snapshot.now.since(at) < MAY_RETURN);
         if is_recent && !moves(node) {
             reason.concern = Concern::Slow;
         }

@@ -112,7 +112,9 @@ impl CheckDrains {
         now: Timestamp,
     ) -> Vec<String> {
         let pool = pools.iter().find(|it| it.name() == self.pool.as_str());
-        let reasons = (nodes.iter().filter(|it| drained.contains(&it.name())))
+        let reasons = nodes
+            .iter()
+            .filter(|it| drained.contains(&it.name()))
             .filter_map(|node| never_chosen(node, pool?, now));
         let lines = reasons.take(MAX_LISTED).map(|it| {
             format!("But {} {}; {}.", it.subject, it.what, it.remedy.unwrap_or_default())
@@ -227,8 +229,7 @@ async fn jobs_at_risk(
     pods: &[Pod],
     nodes: &[&str],
 ) -> Result<Option<String>, ActivityError> {
-    let is_there =
-        |pod: &&Pod| (pod.spec.node_name.as_deref()).is_some_and(|it| nodes.contains(&it));
+    let is_there = |pod: &&Pod| pod.spec.node_name.as_deref().is_some_and(|it| nodes.contains(&it));
     let running: Vec<&Pod> = pods.iter().filter(|it| is_running_job(it)).filter(is_there).collect();
     if running.is_empty() {
         return Ok(None);

@@ -225,7 +225,7 @@ impl<'a> BudgetIndex<'a> {
             return advice;
         }
         let [budget] = hold.budgets.as_slice() else {
-            let managed = (hold.budgets.iter()).find(|one| self.operator(one).is_some());
+            let managed = hold.budgets.iter().find(|one| self.operator(one).is_some());
             let keep = managed.map_or("one PDB".to_owned(), |one| format!("PDB {}", one.name()));
             return format!("keep only {keep} for these pods: a pod with two can't be evicted");
         };

@@ -67,7 +67,7 @@ impl BudgetOperator {
             let labels = &budget.spec.selector.as_ref()?.match_labels;
             SELECTED.into_iter().find_map(|(key, wanted, operator)| {
                 let value = labels.get(key)?;
-                (wanted.is_none_or(|wanted| wanted == value)).then_some(operator)
+                wanted.is_none_or(|wanted| wanted == value).then_some(operator)
             })
         })
     }

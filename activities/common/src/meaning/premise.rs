@@ -51,7 +51,7 @@ impl ObjectPart {
 
     fn overlaps(&self, other: &Self) -> bool {
         let names = self.name.as_ref().zip(other.name.as_ref());
-        let mut keys = (self.field.split_terminator('.')).zip(other.field.split_terminator('.'));
+        let mut keys = self.field.split_terminator('.').zip(other.field.split_terminator('.'));
         self.collection == other.collection
             && names.is_none_or(|(own, other)| own == other)
             && keys.all(|(own, other)| own == other)

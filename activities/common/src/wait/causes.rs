@@ -126,7 +126,7 @@ fn echoes_missing_node(reason: &Reason, snapshot: &Snapshot) -> bool {
 fn workers_advance(snapshot: &Snapshot) -> bool {
     let mut workers = snapshot.nodes.values().filter(|it| !it.is_control_plane());
     workers.any(|it| is_active(it, snapshot.now))
-        && (snapshot.restless_nodes()).all(|it| moves(it) || not_ready(it).is_none())
+        && snapshot.restless_nodes().all(|it| moves(it) || not_ready(it).is_none())
 }
 
 /// Whether a node is under way, or has just come back. One that hangs has its own alarm.

@@ -138,7 +138,7 @@ const OFF: [&str; 7] =
 fn switched_off(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
     let describe = |node: &Node| {
         let since = not_ready(node)?.since;
-        let machine = (machines.iter()).find(|it| Some(it.name()) == machine_of(node))?;
+        let machine = machines.iter().find(|it| Some(it.name()) == machine_of(node))?;
         let state = machine.annotation("machine.openshift.io/instance-state")?;
         let what = format!(
             "has an instance in state {state}, so node {} can't come back; start it at the provider",

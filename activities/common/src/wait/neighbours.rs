@@ -69,7 +69,9 @@ fn wanted(snapshot: &Snapshot) -> BTreeSet<NeighbourRead> {
         let troubles = operator_troubles(operator, snapshot.now);
         troubles.iter().any(|it| it.concern <= Concern::Slow)
     });
-    (snapshot.restless_nodes().filter_map(of_node))
+    snapshot
+        .restless_nodes()
+        .filter_map(of_node)
         .chain(slow.map(|operator| NeighbourRead::Operator(operator.name().to_owned())))
         .collect()
 }
@@ -137,7 +139,7 @@ fn pending(requests: &[SigningRequest], snapshot: &Snapshot) -> Vec<Reason> {
         let name = request.name();
         let asker = &request.spec.username;
         let stranger =
-            (asker.strip_prefix("system:node:")).filter(|node| !snapshot.nodes.contains_key(*node));
+            asker.strip_prefix("system:node:").filter(|node| !snapshot.nodes.contains_key(*node));
         let remedy = match stranger {
             Some(host) => format!(
                 "no node is called {host}: if a host has started without its name, repair its DNS \

@@ -246,7 +246,7 @@ fn end(text: &str) -> Result<(End, &str), String> {
     }
     if let Some(date) = date
         && days.len() > 1
-        && (days.iter()).any(|day| ![date.weekday(), date.weekday().succ()].contains(&day.0))
+        && days.iter().any(|day| ![date.weekday(), date.weekday().succ()].contains(&day.0))
     {
         return Err(format!(
             "it has several days and one date; write \"from {date}\" for a start date, or leave \

@@ -65,7 +65,9 @@ pub(crate) fn object_problems(
         }
     }
 
-    let missing: Vec<&str> = (ESSENTIAL.iter().chain(essential_on(platform)))
+    let missing: Vec<&str> = ESSENTIAL
+        .iter()
+        .chain(essential_on(platform))
         .filter(|(plural, short)| !has_kind(spec, plural, short))
         .map(|(plural, _)| *plural)
         .collect();
@@ -262,7 +264,7 @@ impl VolumeCopies {
                 Some(_) => None,
             }
         };
-        let others = (self.0.iter()).filter(|copy| !is_of_etcd(&copy.claim) && !copy.is_complete());
+        let others = self.0.iter().filter(|copy| !is_of_etcd(&copy.claim) && !copy.is_complete());
         let of_etcd = (0..etcd_volumes).filter_map(of_member);
         of_etcd.chain(others.map(VolumeCopy::problem)).collect()
     }

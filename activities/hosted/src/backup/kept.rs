@@ -29,7 +29,7 @@ pub type PoolPauses = BTreeMap<String, String>;
 
 /// The `pausedUntil` in force, unless it is a run's hold, a restore's own, or the plugin's.
 pub(crate) fn persons_pause(object: &UntypedObject, now: Timestamp) -> Option<&str> {
-    let until = (object.annotation(FOUND_PAUSED)).or(object.spec["pausedUntil"].as_str());
+    let until = object.annotation(FOUND_PAUSED).or(object.spec["pausedUntil"].as_str());
     let is_plugins = object.annotation(PLUGIN_PAUSED_BY).is_some();
     until.filter(|it| is_paused(Some(it), now) && *it != HELD_UNTIL && !is_plugins)
 }

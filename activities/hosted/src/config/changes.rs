@@ -84,7 +84,7 @@ impl ConfigChanges {
     /// Adds the manifests of a YAML file. After its last semicolon, an error has a suggestion.
     pub fn read(&mut self, yaml: &str) -> Result<(), String> {
         if let Some(line) = line_with_secret(yaml) {
-            let is_proxy = (yaml.lines().nth(line - 1)).is_some_and(|it| it.contains("Proxy"));
+            let is_proxy = yaml.lines().nth(line - 1).is_some_and(|it| it.contains("Proxy"));
             return Err(if is_proxy {
                 format!(
                     "line {line} has a proxy's login, which would be stored in the journal; leave \

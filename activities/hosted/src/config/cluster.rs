@@ -78,8 +78,7 @@ impl ClusterActivity for ChangeHostedConfig {
             return Err(ActivityError::permanent("pools-would-roll", message));
         }
         let name = &cluster.name;
-        (management.patch::<HostedCluster>(Some(&name.namespace), &name.name, &self.patch()))
-            .await?;
+        management.patch::<HostedCluster>(Some(&name.namespace), &name.name, &self.patch()).await?;
         Ok(())
     }
 }

@@ -66,7 +66,7 @@ impl ClusterActivity for CreateNodeConfigMap {
             Some(found) if found.data == self.map.data => {}
             Some(_) => return Err(ActivityError::permanent("name-taken", name_taken(&name))),
             None => {
-                (management.create::<ConfigMap>(namespace, &self.manifest())).await?;
+                management.create::<ConfigMap>(namespace, &self.manifest()).await?;
             }
         }
         Ok(())

@@ -139,7 +139,7 @@ fn fits(value: &Value, shape: &Value, path: &str) -> Result<(), String> {
         (Value::Null, _) if is_field => Ok(()),
         (Value::String(_), Value::String(_)) | (Value::Bool(_), Value::Bool(_)) => Ok(()),
         (Value::Array(items), Value::Array(_)) => {
-            (items.iter()).try_for_each(|item| fits(item, &shape[0], path))
+            items.iter().try_for_each(|item| fits(item, &shape[0], path))
         }
         (Value::Object(fields), Value::Object(known)) => {
             fields.iter().try_for_each(|(key, value)| {

@@ -239,7 +239,7 @@ impl ConfigScope {
         };
         let other = changes.written_for.iter();
         let other = other.filter(|name| **name != cluster.name.name);
-        (scope.found).block(other.map(|name| format!("the manifest is for hosted cluster {name}")));
+        scope.found.block(other.map(|name| format!("the manifest is for hosted cluster {name}")));
         if !changes.spec.is_in(&spec) {
             scope.work.spec = changes.spec.clone();
             scope.check_references(cluster, management).await?;
@@ -413,7 +413,7 @@ impl ConfigScope {
             self.require(&format!("ConfigMap {name} in {namespace}"), &map);
             let has = |key: &&str| map.seen().is_none_or(|map| map.data.contains_key(*key));
             let lacking = key.filter(|key| !has(key));
-            (self.found).block(lacking.map(|key| format!("ConfigMap {name} has no key {key}")));
+            self.found.block(lacking.map(|key| format!("ConfigMap {name} has no key {key}")));
         }
         for name in ["pullSecret", "sshKey"].map(|it| spec.name_at(it)).iter().flatten() {
             let secret = management.get_value_metadata(TlsSecret::RESOURCE, Some(namespace), name);
@@ -428,7 +428,7 @@ impl ConfigScope {
             OptionalRead::Seen(_) => {}
             OptionalRead::Absent => self.found.block([format!("there is no {what}")]),
             OptionalRead::Unreadable(_) => {
-                (self.found).warn([format!("{what} can't be read; check that it exists")]);
+                self.found.warn([format!("{what} can't be read; check that it exists")]);
             }
         }
     }
@@ -489,7 +489,7 @@ impl ConfigScope {
             keeps_release: true,
             has_backlog: is_held_for_config(pool)
                 && !is_halted(pool)
-                && (pool.annotation(PAUSED_AT)).is_some_and(|it| !it.ends_with(&self.fingerprint)),
+                && pool.annotation(PAUSED_AT).is_some_and(|it| !it.ends_with(&self.fingerprint)),
         })
     }
 

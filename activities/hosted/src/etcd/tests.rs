@@ -222,7 +222,7 @@ fn the_check_names_the_problem_and_the_workflow_for_it() {
 }
 
 fn alarm(status: &mut EtcdStatus, alarm: &str) {
-    for report in (status.members.iter_mut()).filter_map(|it| it.report.as_mut().ok()) {
+    for report in status.members.iter_mut().filter_map(|it| it.report.as_mut().ok()) {
         report.alarms.push(alarm.to_owned());
     }
 }
@@ -317,7 +317,7 @@ fn follow(mut status: EtcdStatus, remedy: &str) -> String {
             return format!("save, {}", follow(status, remedy.split_once("then").unwrap().1));
         }
         [.., "member", "remove", id] => {
-            for report in (status.members.iter_mut()).filter_map(|it| it.report.as_mut().ok()) {
+            for report in status.members.iter_mut().filter_map(|it| it.report.as_mut().ok()) {
                 report.peers.as_mut().unwrap().retain(|peer| peer.id != id);
             }
             "unlist"

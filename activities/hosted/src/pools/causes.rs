@@ -67,7 +67,7 @@ impl MachineCauses {
         if lacks_node || guest.nodes.iter().any(|one| one.holds("Ready").is_none()) {
             causes.requests = guest.api.list(&all).await.unwrap_or_default();
         }
-        if (machines.iter()).any(|one| unmet(one, "VolumeDetachSucceeded").is_some()) {
+        if machines.iter().any(|one| unmet(one, "VolumeDetachSucceeded").is_some()) {
             causes.attachments = guest.api.list(&all).await.unwrap_or_default();
         }
         causes
@@ -170,7 +170,7 @@ impl MachineCauses {
 
     fn volumes(&self, machine: &CapiMachine, waiting: &Condition) -> Reason {
         let node = machine.node().unwrap_or_default();
-        let attached = (self.attachments.iter()).filter(|one| one.spec.node_name == node);
+        let attached = self.attachments.iter().filter(|one| one.spec.node_name == node);
         let described = |one: &VolumeAttachment| {
             let volume = one.spec.source.persistent_volume_name.as_deref();
             let volume = volume.unwrap_or(one.name());
@@ -206,7 +206,8 @@ impl MachineCauses {
             self.about(machine, what).since(since)
         };
         let failure = machine.status.failure_message.as_ref();
-        let stopped = (self.paused(machine))
+        let stopped = self
+            .paused(machine)
             .or_else(|| failure.map(|why| about(&format!(": {why}")).graded(Concern::Broken)))
             .or_else(|| self.host(machine).map(|reason| reason.since(since)));
         if let Some(reason) = stopped {

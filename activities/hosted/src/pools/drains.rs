@@ -70,7 +70,7 @@ pub(crate) async fn explain_drain(
     }
     let holds = |budget: &&Budget| {
         let full_name = format!("{}/{}", budget.namespace_name(), budget.name());
-        (drain.held.iter()).any(|one| one.budgets.contains(&full_name))
+        drain.held.iter().any(|one| one.budgets.contains(&full_name))
     };
     if is_late && let Some(cause) = unplaced(guest, budgets.iter().filter(holds).collect()).await {
         return guest

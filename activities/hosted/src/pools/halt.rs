@@ -58,7 +58,7 @@ impl HaltNodePool {
     ) -> Result<bool, ActivityError> {
         let pool = &seen.pool;
         if let Some(config) = &self.config
-            && (config.undone(&self.cluster, management, pool).await?).is_some()
+            && config.undone(&self.cluster, management, pool).await?.is_some()
         {
             return Ok(false);
         }

@@ -192,7 +192,7 @@ impl ClusterActivity for HoldNodePool {
         if !is_held(&pool) || self.pool.is_for_config() && !is_held_for_config(&pool) {
             let patch = Patch::Merge(self.pool.hold());
             let namespace = Some(pool.namespace_name());
-            (management.patch::<NodePool>(namespace, pool.name(), &patch)).await?;
+            management.patch::<NodePool>(namespace, pool.name(), &patch).await?;
         }
         Ok("paused".to_owned())
     }
@@ -291,7 +291,7 @@ fn after_unpause(spec: &Value, pool: &NodePool) -> AfterUnpause {
         AfterUnpause::NotHeld
     } else if pool.annotation(PAUSED_AT) != Some(&now) {
         AfterUnpause::Rolls
-    } else if (pool.holds("UpdatingConfig").or(pool.holds("UpdatingVersion"))).is_some() {
+    } else if pool.holds("UpdatingConfig").or(pool.holds("UpdatingVersion")).is_some() {
         AfterUnpause::MayRoll
     } else {
         AfterUnpause::Rests
@@ -397,7 +397,7 @@ mod tests {
         for (no_proxy, has_hops, pool, expected) in cases {
             let held = HeldPool::of(&hosted(no_proxy), &pool, has_hops, now());
             let held =
-                (held.as_ref()).map(|it| (&*it.paused_at, it.is_inherited, it.prior.as_deref()));
+                held.as_ref().map(|it| (&*it.paused_at, it.is_inherited, it.prior.as_deref()));
             assert_eq!(held, expected, "{pool:?}");
         }
     }

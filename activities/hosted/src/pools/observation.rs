@@ -143,7 +143,7 @@ pub(crate) fn is_paused_by_hand(pool: &NodePool) -> bool {
 
 /// Whether a stop has halted the pool in its rollout.
 pub(crate) fn is_halted(pool: &NodePool) -> bool {
-    is_held(pool) && (pool.annotation(PAUSED_AT)).is_some_and(|it| it.starts_with(MID_ROLLOUT))
+    is_held(pool) && pool.annotation(PAUSED_AT).is_some_and(|it| it.starts_with(MID_ROLLOUT))
 }
 
 pub(crate) fn is_held_for_config(pool: &NodePool) -> bool {
@@ -339,7 +339,7 @@ impl NodePoolObservation {
 
     /// How many outdated machines are not being deleted yet.
     pub(crate) fn left_to_replace(&self) -> usize {
-        let staying = (self.machines.iter()).filter(|it| it.metadata.deletion_timestamp.is_none());
+        let staying = self.machines.iter().filter(|it| it.metadata.deletion_timestamp.is_none());
         staying.filter(|it| self.is_outdated(it)).count()
     }
 

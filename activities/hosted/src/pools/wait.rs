@@ -319,7 +319,7 @@ fn unconfigured(seen: &NodePoolObservation) -> Option<String> {
     } else if let Some(updating) = updating {
         Some(format!("is still rolling: {}", updating.explanation()))
     } else {
-        (seen.is_rolling()).then(|| "is rolling out the new configuration".to_owned())
+        seen.is_rolling().then(|| "is rolling out the new configuration".to_owned())
     }
 }
 
@@ -481,7 +481,9 @@ impl PoolWaitFacts {
     async fn updating(&self, guest: &GuestObjects, node: &str) -> Reason {
         let name = format!("machine-config-daemon-{node}");
         let cause = match pods_on(&guest.api, node).await {
-            Ok(pods) => (pods.iter().find(|pod| pod.name() == name))
+            Ok(pods) => pods
+                .iter()
+                .find(|pod| pod.name() == name)
                 .and_then(|pod| pod_trouble(pod, self.now)),
             Err(error) => Some(format!("can't be read: {error}")),
         };

@@ -40,7 +40,7 @@ impl AwaitBackupSynced {
         let look = format!("{} get backupstoragelocations", self.target.oc_in(OADP));
         let reason = Reason::waiting(subject, "has not been synced from the bucket to the target");
         let tool = BackupTool::read(&management).await?;
-        let down = (tool.locations.iter()).filter(|one| one.status.phase == "Unavailable");
+        let down = tool.locations.iter().filter(|one| one.status.phase == "Unavailable");
         let down = down.map(|location| {
             let what = format!("is unavailable on the target: {}", location.status.message);
             Reason::waiting(format!("location {}", location.name()), what).graded(Concern::Broken)

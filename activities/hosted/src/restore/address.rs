@@ -56,7 +56,7 @@ impl BalancedApi {
             return Ok(None);
         }
         let plane = cluster.name.control_plane_namespace();
-        let service = (management.get_value(SERVICES, Some(&plane), SERVICE)).await?;
+        let service = management.get_value(SERVICES, Some(&plane), SERVICE).await?;
         let balancer = service.map_or(Balancer::Unknown, |service| {
             let ingress = &service["status"]["loadBalancer"]["ingress"][0];
             let address = text(&ingress["hostname"]).or_else(|| text(&ingress["ip"]));
@@ -102,7 +102,7 @@ impl BalancedApi {
         let mut findings = CheckFindings::default();
         findings.warn([self.consequence()]);
         let remedy = "make sure that the load balancer can get the same address again";
-        (self.name.is_none()).then(|| checks::FIXED_NAMES.judge(findings, remedy))
+        self.name.is_none().then(|| checks::FIXED_NAMES.judge(findings, remedy))
     }
 
     /// Whether the hosts can find the restored API. They `called` this address before the restore.

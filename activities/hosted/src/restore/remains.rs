@@ -70,7 +70,7 @@ impl Remains {
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = (ObjectKind, &UntypedObject)> {
-        (self.0.iter()).flat_map(|(kind, objects)| objects.iter().map(|object| (*kind, object)))
+        self.0.iter().flat_map(|(kind, objects)| objects.iter().map(|object| (*kind, object)))
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -187,7 +187,7 @@ impl RemovalProgress {
     fn of_namespace(&self, cluster: &HostedRef, now: Timestamp) -> Option<Reason> {
         let namespace = self.namespace.as_ref()?;
         let deleted = timestamp(namespace.metadata.deletion_timestamp.as_ref()?);
-        let held = (namespace.conditions().iter()).filter(|one| one.status == Status::True);
+        let held = namespace.conditions().iter().filter(|one| one.status == Status::True);
         let what: Vec<&str> =
             std::iter::once("is terminating").chain(held.map(Condition::explanation)).collect();
         let plane = cluster.name.control_plane_namespace();

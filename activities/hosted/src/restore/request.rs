@@ -134,7 +134,9 @@ impl ClusterActivity for CreateRestore {
         let run = cx.attempt().run.to_string();
         let map: Option<ConfigMap> = management.get(Some(OADP), &name).await?;
         let found: Option<VeleroRestore> = management.get(Some(OADP), &name).await?;
-        let mut runs = (map.iter().map(|one| one.label(RUN_LABEL)))
+        let mut runs = map
+            .iter()
+            .map(|one| one.label(RUN_LABEL))
             .chain(found.iter().map(|one| one.label(RUN_LABEL)));
         if runs.any(|label| label != Some(&run)) {
             let message = format!("{OADP}/{name} exists and is not this run's; start a new run");
@@ -301,10 +303,12 @@ impl AwaitRestore {
 
 /// What a restored control plane lacks.
 pub(super) fn missing_parts(restored: &Remains) -> Vec<String> {
-    let plane = (restored.of(CONTROL_PLANES).is_empty())
+    let plane = restored
+        .of(CONTROL_PLANES)
+        .is_empty()
         .then(|| "it did not create the HostedControlPlane".to_owned());
     // A pool that failed to restore looks like a skipped one, until its machines are back.
-    let sets = (restored.of(MACHINE_DEPLOYMENTS).iter()).chain(restored.of(MACHINE_SETS));
+    let sets = restored.of(MACHINE_DEPLOYMENTS).iter().chain(restored.of(MACHINE_SETS));
     let mut pools: BTreeSet<&str> = sets.filter_map(pool_of).collect();
     pools.retain(|name| restored.of(NODE_POOLS).iter().all(|pool| pool.name() != *name));
     let pools = pools.iter().map(|pool| format!("node pool {pool} is missing"));

@@ -187,10 +187,15 @@ impl RestorePart {
                 }
                 rules
             }
-            Self::References => (definition.references.iter())
+            Self::References => definition
+                .references
+                .iter()
                 .flat_map(|name| [SECRETS, CONFIG_MAPS].map(|kind| by_name(kind, name, &keep)))
                 .collect(),
-            Self::Hosts(hosts) => (hosts.agents.iter().map(|name| (AGENTS, name)))
+            Self::Hosts(hosts) => hosts
+                .agents
+                .iter()
+                .map(|name| (AGENTS, name))
                 .chain(hosts.infra_envs.iter().map(|name| (INFRA_ENVS, name)))
                 .chain(hosts.secrets.iter().map(|name| (SECRETS, name)))
                 .map(|(kind, name)| by_name(kind, name, &keep))
@@ -216,7 +221,7 @@ fn pause_marks(cluster: &HostedName, definition: &RestoredDefinition) -> Vec<Val
     let of_pools = |annotations: Value, more: &[(&str, &str)]| {
         let patch = json!({"metadata": {"annotations": annotations}});
         let fields = [("/spec/clusterName", cluster.name.as_str())];
-        let matches = (fields.iter().chain(more)).map(|(path, value)| matching(path, value));
+        let matches = fields.iter().chain(more).map(|(path, value)| matching(path, value));
         let mut rule = rule(NODE_POOLS, None, &patch);
         rule["conditions"]["matches"] = matches.collect();
         rule

@@ -214,7 +214,7 @@ impl RestoreFacts {
         let mut findings = self.tool.findings(location);
         let mut restored = Vec::new();
         for copy in self.backup.iter().flat_map(|(_, copies)| &copies.0) {
-            let live = (self.objects.of(CLAIMS).iter()).find(|one| one.name() == copy.claim);
+            let live = self.objects.of(CLAIMS).iter().find(|one| one.name() == copy.claim);
             let live = live.and_then(|claim| claim.spec["storageClassName"].as_str());
             let recorded = Some(copy.class.as_str()).filter(|class| !class.is_empty());
             restored.push((copy.claim.as_str(), recorded.or(live).unwrap_or_default()));
@@ -355,7 +355,7 @@ impl RestoreFacts {
         let conditions = hosted.conditions();
         let needed = ["ValidOIDCConfiguration", "ValidAWSIdentityProvider", "Available"];
         let found = needed.iter().find_map(|kind| {
-            (conditions.iter()).find(|one| one.kind == *kind && one.status != Status::True)
+            conditions.iter().find(|one| one.kind == *kind && one.status != Status::True)
         })?;
         Some(format!("{} is not true ({})", found.kind, found.explanation()))
     }

@@ -65,7 +65,8 @@ impl LiftDeletionPauses {
         }
         let paused = left.all().filter(|(kind, one)| kinds::is_capi_paused(*kind, one));
         let paused: Vec<_> = paused.collect();
-        let reasons = (paused.iter())
+        let reasons = paused
+            .iter()
             .map(|(kind, one)| Reason::waiting(kinds::named(*kind, one), "is being unpaused"));
         let evidence = || "no pause holds up the deletion".to_owned();
         let verdict = Verdict::from_reasons(reasons.collect(), evidence);

@@ -185,7 +185,7 @@ fn is_behind(pool: &NodePool, target: &Release) -> bool {
 fn is_continued(pool: &NodePool, target: &Release, config: Option<&ConfigScope>) -> bool {
     let work = config.map(|config| &config.work);
     let keeps_release =
-        (work.and_then(|work| work.pool(pool.name()))).is_some_and(|it| it.keeps_release);
+        work.and_then(|work| work.pool(pool.name())).is_some_and(|it| it.keeps_release);
     (keeps_release || pool.spec.release.image == target.image)
         && !is_held(pool)
         && work.is_none_or(|work| work.hold(pool.name()).is_none())

@@ -317,7 +317,7 @@ impl CheckMigration {
             Stretch::Live
         } else if report.egress.as_ref().is_some_and(Egress::has_ips) {
             Stretch::UntilSwitch(schedule.reboot_interval_seconds)
-        } else if (report.leftover.as_ref()).is_some_and(|it| it != self.from.name()) {
+        } else if report.leftover.as_ref().is_some_and(|it| it != self.from.name()) {
             Stretch::AllPools
         } else {
             Stretch::ControlPlane

@@ -44,7 +44,7 @@ fn judge(
     );
     for range in &pods {
         let clash = used.claim("cluster network", range.cidr);
-        (found.blockers).extend(clash.map(|it| format!("{it}; {OTHER_RANGES}")));
+        found.blockers.extend(clash.map(|it| format!("{it}; {OTHER_RANGES}")));
     }
     for family in [Family::V4, Family::V6] {
         let pods: Vec<ClusterRange> =

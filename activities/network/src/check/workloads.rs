@@ -158,7 +158,7 @@ fn is_platforms(object: &Value) -> bool {
 
 /// Whether it can keep the new plugin from starting. Its namespace gets the labels of the old one.
 fn holds_up(hook: &Webhook, facts: &NetworkFacts) -> bool {
-    let labels = (facts.namespace.as_ref()).and_then(|old| old.metadata.labels.as_ref());
+    let labels = facts.namespace.as_ref().and_then(|old| old.metadata.labels.as_ref());
     let intercepts = |requests: &[AdmissionRequest]| {
         hook.object_selector.selects(None) && requests.iter().any(|one| hook.intercepts(*one))
     };

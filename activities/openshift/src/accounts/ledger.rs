@@ -147,7 +147,7 @@ impl NodeLedger {
                 continue;
             }
             let is_where_sent =
-                || (self.sent.get(name)).is_some_and(|it| it.as_str() == node.desired_config());
+                || self.sent.get(name).is_some_and(|it| it.as_str() == node.desired_config());
             if name.as_str() != node.name() || !(mark.still_fits(node) || is_where_sent()) {
                 return false;
             }

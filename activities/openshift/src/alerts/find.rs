@@ -181,7 +181,9 @@ impl Baseline {
     fn news(&self, now: &[String], past: &[String]) -> Option<String> {
         let is_new = |subject: &&String| !self.firing.iter().flatten().any(|old| old == *subject);
         let resolved = past.iter().filter(|it| !now.contains(it)).filter(is_new);
-        let lines: Vec<String> = (now.iter().filter(is_new))
+        let lines: Vec<String> = now
+            .iter()
+            .filter(is_new)
             .map(|subject| format!("{subject}, firing at its end"))
             .chain(resolved.map(|subject| format!("{subject}, resolved")))
             .collect();

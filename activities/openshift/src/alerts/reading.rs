@@ -71,7 +71,7 @@ pub fn active(answer: &HttpResponse) -> Result<Vec<PrometheusAlert>, String> {
 }
 
 pub(super) fn trusted(mut alerts: Vec<PrometheusAlert>) -> Result<Vec<PrometheusAlert>, String> {
-    if !(alerts.iter()).any(|alert| alert.name() == WATCHDOG && alert.is_firing()) {
+    if !alerts.iter().any(|alert| alert.name() == WATCHDOG && alert.is_firing()) {
         return Err(format!("the alert {WATCHDOG} is not firing, so others may be missing too"));
     }
     alerts.sort();

@@ -136,7 +136,8 @@ impl MonitoringService {
             let mut conditions = ingress["conditions"].as_array().into_iter().flatten();
             conditions.any(|it| it["type"] == "Admitted" && it["status"] == "True")
         };
-        let host = (ingresses.filter(is_admitted))
+        let host = ingresses
+            .filter(is_admitted)
             .find_map(|ingress| ingress["host"].as_str())
             .ok_or_else(|| format!("no router has admitted the {name}"))?;
         let has_tls = route["spec"]["tls"].is_object();

@@ -65,7 +65,7 @@ impl BackupSettings {
         let Some(dir) = &self.dir else {
             return Ok(());
         };
-        let nearest = (Path::new(dir).ancestors()).find(|path| path.symlink_metadata().is_ok());
+        let nearest = Path::new(dir).ancestors().find(|path| path.symlink_metadata().is_ok());
         let nearest = nearest.unwrap_or(Path::new("."));
         let cause = match rustix::fs::access(nearest, Access::WRITE_OK | Access::EXEC_OK) {
             _ if !nearest.is_dir() => "it is not a directory".to_owned(),

@@ -88,7 +88,7 @@ fn variable<T: DeserializeOwned>(
     index: usize,
 ) -> Result<T, ActivityError> {
     let name = NAMES[index];
-    let found = (policy.spec.variables.get(index)).filter(|it| it.name == name);
+    let found = policy.spec.variables.get(index).filter(|it| it.name == name);
     let value = found.and_then(|it| serde_json::from_str(&it.expression).ok());
     value.ok_or_else(|| {
         let message = format!(

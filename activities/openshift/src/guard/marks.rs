@@ -69,7 +69,7 @@ impl<'a> Marks<'a> {
         pool: &MachineConfigPool,
     ) -> Result<(), ActivityError> {
         let wanted = self.annotations();
-        if (wanted.iter()).all(|(key, value)| pool.annotation(key) == *value) {
+        if wanted.iter().all(|(key, value)| pool.annotation(key) == *value) {
             return Ok(());
         }
         let patch = self.patch();

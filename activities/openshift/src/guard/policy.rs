@@ -38,7 +38,9 @@ pub fn tickets_policy(grants: &Grants) -> Value {
     let is_worker = "!['master', 'arbiter'].exists(role, \
          oldObject.metadata.?labels['node-role.kubernetes.io/' + role].hasValue())";
     let by_controller = format!("request.userInfo.username == '{CONTROLLER}'");
-    let variables = (grants.variables().into_iter())
+    let variables = grants
+        .variables()
+        .into_iter()
         .chain([("config", annotation("object", "desiredConfig"))])
         .map(|(name, expression)| json!({"name": name, "expression": expression}));
     let message = format!(

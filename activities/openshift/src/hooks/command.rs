@@ -163,7 +163,7 @@ impl<'a> Execution<'a> {
     ) -> Result<Self, ActivityError> {
         let variables = context.variables(cx);
         // A worker with a journal in etcd may have no folder of its own.
-        let folder = (cx.world().files()).map_or_else(|_| std::env::temp_dir(), Path::to_owned);
+        let folder = cx.world().files().map_or_else(|_| std::env::temp_dir(), Path::to_owned);
         make_private(&folder).await?;
         let path = folder.join(format!("windlass-hook-{}.json", variables.get("key")));
         let input = open_private(&path).map_err(|error| unwritable(&path, &error))?;

@@ -140,7 +140,7 @@ impl Hooks {
                 }
                 hook.check(&hooks.all).map(|()| hook)
             });
-            (hooks.all).push(hook.map_err(|why| format!("line {line}: {why}"))?);
+            hooks.all.push(hook.map_err(|why| format!("line {line}: {why}"))?);
         }
         Ok(hooks)
     }
@@ -194,7 +194,7 @@ impl ActionEntry {
         let (Some((action, usual)), None) = (given.next(), given.next()) else {
             return Err("it needs one action; write `command`, `http`, `job`, `patch` or `wait`");
         };
-        let expect_seconds = (self.expect).unwrap_or(self.timeout.unwrap_or(usual).min(usual));
+        let expect_seconds = self.expect.unwrap_or(self.timeout.unwrap_or(usual).min(usual));
         let usual_timeout = expect_seconds.saturating_mul(2).max(10 * usual);
         Ok(TimedAction {
             action,

@@ -98,7 +98,7 @@ impl HookRequest {
                 return Err(format!("header {name} has a placeholder; use url or body"));
             }
         }
-        match (self.expect_status.iter()).find(|it| !(100..600).contains(*it)) {
+        match self.expect_status.iter().find(|it| !(100..600).contains(*it)) {
             Some(status) => Err(format!("there is no status {status}; correct it")),
             None => Ok(()),
         }
@@ -149,8 +149,8 @@ impl HookRequest {
         self.check_transport(cluster.plain_http()).permanent("hook-failed")?;
         let url = self.url_file.as_deref().map(read_url);
         let url = url.unwrap_or_else(|| Ok(variables.fill_url(&self.url)));
-        let (server, path) = (url.and_then(|it| split_url(&it))).permanent("hook-failed")?;
-        let body = (self.body.as_ref()).map(|it| variables.fill_json(it).to_string());
+        let (server, path) = url.and_then(|it| split_url(&it)).permanent("hook-failed")?;
+        let body = self.body.as_ref().map(|it| variables.fill_json(it).to_string());
         let get = HttpGet {
             method: self.method.parse::<Method>().permanent("hook-failed")?,
             proxy: proxy_for(&server).permanent("hook-failed")?,

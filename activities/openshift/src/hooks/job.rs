@@ -136,7 +136,8 @@ impl HookJob {
         // The kubelet expands `$(NAME)` in a value, and foreign text must not read a Secret so.
         let ours = variables.environment();
         let ours = ours.map(|(name, value)| (name, value.replace('$', "$$")));
-        let added: Vec<Value> = (ours.chain(self.env.clone()))
+        let added: Vec<Value> = ours
+            .chain(self.env.clone())
             .map(|(name, value)| json!({"name": name, "value": value}))
             .collect();
         for container in pod["spec"]["containers"].as_array_mut().into_iter().flatten() {
@@ -159,7 +160,7 @@ impl HookJob {
         cluster: &Cluster,
         variables: &Variables,
     ) -> Result<Option<BatchJob>, ActivityError> {
-        Ok((cluster.get(Some(&self.namespace), &name_of(variables))).await?)
+        Ok(cluster.get(Some(&self.namespace), &name_of(variables)).await?)
     }
 
     pub(super) async fn start(
@@ -171,7 +172,9 @@ impl HookJob {
         if self.get(cluster, variables).await?.is_none() {
             let pod = match self.template() {
                 None => self.own_pod(),
-                Some(cronjob) => (cronjob.get(cluster).await?)
+                Some(cronjob) => cronjob
+                    .get(cluster)
+                    .await?
                     .and_then(|it| it.pointer("/spec/jobTemplate/spec/template").cloned()),
             };
             let missing = || ActivityError::permanent("not-found", "there is no such CronJob");

@@ -45,12 +45,12 @@ impl HookObject<'_> {
     }
 
     pub(super) async fn get(self, cluster: &Cluster) -> Result<Option<Value>, CallError> {
-        (cluster.get_value(self.served(), self.namespace, self.name)).await
+        cluster.get_value(self.served(), self.namespace, self.name).await
     }
 
     pub(super) async fn merge(self, cluster: &Cluster, patch: Value) -> Result<(), CallError> {
         let patch = Patch::Merge(patch);
-        (cluster.patch_value(self.served(), self.namespace, self.name, &patch)).await
+        cluster.patch_value(self.served(), self.namespace, self.name, &patch).await
     }
 
     /// Without a name, for all objects of its kind in its namespace.
@@ -72,7 +72,7 @@ impl fmt::Display for HookObject<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let dot = if self.group().is_empty() { "" } else { "." };
         write!(f, "{}{dot}{}/{}", self.resource, self.group(), self.name)?;
-        (self.namespace.iter()).try_for_each(|namespace| write!(f, " -n {namespace}"))
+        self.namespace.iter().try_for_each(|namespace| write!(f, " -n {namespace}"))
     }
 }
 

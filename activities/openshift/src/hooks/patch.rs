@@ -196,7 +196,7 @@ fn uid_of(object: &Value) -> &str {
 pub(super) fn contains(object: &Value, wanted: &Value) -> bool {
     match wanted.as_object() {
         Some(fields) if fields.is_empty() => object.is_object(),
-        Some(fields) => (fields.iter()).all(|(name, it)| contains(&object[name], it)),
+        Some(fields) => fields.iter().all(|(name, it)| contains(&object[name], it)),
         None => object == wanted,
     }
 }
@@ -205,7 +205,7 @@ pub(super) fn contains(object: &Value, wanted: &Value) -> bool {
 pub(super) fn replaced(set: &Value, object: &Value) -> Value {
     match set.as_object().filter(|_| object.is_object()) {
         Some(fields) => {
-            (fields.iter()).map(|(name, it)| (name.clone(), replaced(it, &object[name]))).collect()
+            fields.iter().map(|(name, it)| (name.clone(), replaced(it, &object[name]))).collect()
         }
         None => object.clone(),
     }
@@ -225,7 +225,7 @@ pub(super) fn undoing(
     if !(set.is_object() && prior.is_object()) && *now == without_nulls(set) {
         return Some(prior.clone());
     }
-    let Some(fields) = (set.as_object()).filter(|_| is_nested(prior) && is_nested(now)) else {
+    let Some(fields) = set.as_object().filter(|_| is_nested(prior) && is_nested(now)) else {
         foreign.push(path.to_owned());
         return None;
     };
@@ -240,7 +240,9 @@ pub(super) fn undoing(
 /// What a merge patch makes of nothing.
 fn without_nulls(set: &Value) -> Value {
     match set.as_object() {
-        Some(fields) => (fields.iter().filter(|(_, it)| !it.is_null()))
+        Some(fields) => fields
+            .iter()
+            .filter(|(_, it)| !it.is_null())
             .map(|(name, it)| (name.clone(), without_nulls(it)))
             .collect(),
         None => set.clone(),

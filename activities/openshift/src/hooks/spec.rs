@@ -155,7 +155,7 @@ impl Hooks {
             Err(error) => found.unknown(error.to_string(), "plan again"),
             Ok(lacking) => {
                 let (logs, others): (Vec<_>, _) =
-                    (lacking.iter()).partition(|it| it.resource == "pods/log" || it.verb == "list");
+                    lacking.iter().partition(|it| it.resource == "pods/log" || it.verb == "list");
                 let no_log = |it: &Permission| format!("no log of Jobs: this login may not {it}");
                 found.warn(logs.into_iter().map(no_log));
                 found.block(others.into_iter().map(|it| format!("this login may not {it}")));
@@ -190,7 +190,7 @@ impl Hook {
     /// Whether it belongs to such a stage. Without a name, whether it may.
     pub fn is_for(&self, kind: StageKind, name: Option<&str>) -> bool {
         let is_disruption = !matches!(kind, StageKind::Run | StageKind::Window);
-        let is_named = |name| (self.only.iter()).any(|it| it == name || it == kind.short(name));
+        let is_named = |name| self.only.iter().any(|it| it == name || it == kind.short(name));
         (self.stage == kind || self.stage == StageKind::Step && is_disruption)
             && (self.only.is_empty() || name.is_none_or(is_named))
     }

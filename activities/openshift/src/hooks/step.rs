@@ -99,7 +99,7 @@ impl HookStep {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<HookOutput, ActivityError> {
         if self.is_rehearsal {
-            (cx.sleep(Duration::from_secs(self.duration().p50_seconds))).await;
+            cx.sleep(Duration::from_secs(self.duration().p50_seconds)).await;
             return Ok(HookOutput::of(b"(a rehearsal runs no hook)"));
         }
         let cluster = cx.world();

@@ -71,7 +71,7 @@ impl FindMirrored {
         let current = present(&version)?;
         let rules = OptionalRead::of(MirrorRules::read(cluster).await)?;
         // The preflight reports that as well.
-        let unread = (rules.unreadable()).map(|why| format!("the mirror rules {why}"));
+        let unread = rules.unreadable().map(|why| format!("the mirror rules {why}"));
         let rules = rules.seen().cloned().unwrap_or_default();
         let mut puller = ImagePuller::new(rules, &version, &current.image);
         puller.restrictions = PullRestrictions::read(cluster).await?;
@@ -100,7 +100,7 @@ impl FindMirrored {
         if reaches_vendor(&version) == Some(true) {
             let mut fine = CheckFindings::default();
             fine.fine("the cluster reaches the vendor, and gets the signatures from there");
-            (found.findings.checks).extend(found.is_mirrored.then(|| signature_check(fine)));
+            found.findings.checks.extend(found.is_mirrored.then(|| signature_check(fine)));
         } else if !new.is_empty() {
             let check = signatures(cluster, &new, &self.unpinned, puller.reaches_source).await?;
             found.findings.checks.push(check);

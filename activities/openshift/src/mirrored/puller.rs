@@ -214,7 +214,7 @@ impl<'a> MirrorSurvey<'a> {
         }
         if is_complete {
             let images = count(groups.iter().map(|it| it.images.len()).sum(), "image");
-            (self.found).fine(format!("{title}: nodes can pull all {images}"));
+            self.found.fine(format!("{title}: nodes can pull all {images}"));
             self.sigstore.push(sigstore_line(puller, title, &groups));
         } else {
             let line = format!("{title}: NOT all of it is in the mirror, see the check `mirror`");
@@ -303,7 +303,7 @@ impl<'a> MirrorSurvey<'a> {
             let names = and_more(&absent, MOST_NAMED);
             let line = format!("{title}: {} lacks {names}", puller.describe(repository));
             if puller.falls_back(repository) {
-                (self.found).warn([format!("{line}; nodes then pull from {repository}")]);
+                self.found.warn([format!("{line}; nodes then pull from {repository}")]);
             } else {
                 self.found.block([line]);
             }
@@ -350,7 +350,7 @@ async fn search<'a>(
     let mut unread = None;
     for place in places {
         let images: Vec<(Image, bool)> =
-            (wanted.iter()).map(|(_, digest)| (place.at(digest), group.is_signed)).collect();
+            wanted.iter().map(|(_, digest)| (place.at(digest), group.is_signed)).collect();
         match registries.contents_of(&images).await {
             Ok(answers) => {
                 let answers = wanted.into_iter().zip(answers);

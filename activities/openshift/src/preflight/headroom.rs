@@ -63,7 +63,7 @@ pub(super) fn of_pools(facts: &Facts) -> BTreeMap<String, Headroom> {
         let nodes = facts.members(pool);
         let names: BTreeSet<&str> = nodes.iter().map(|node| node.name()).collect();
         let is_here = |pod: &&Pod| {
-            !pod.has_ended() && (pod.spec.node_name.as_deref()).is_some_and(|it| names.contains(it))
+            !pod.has_ended() && pod.spec.node_name.as_deref().is_some_and(|it| names.contains(it))
         };
         let pods: Vec<&Pod> = facts.pods.iter().filter(is_here).collect();
         let is_bare_router =

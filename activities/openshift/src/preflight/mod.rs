@@ -81,8 +81,11 @@ pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
         checks: checks.collect(),
         drains: Deletions::new(facts, plan).predict(),
         headroom: (plan.window_seconds.map_or_default(|_| headroom::of_pools(facts))),
-        side_pools: (headroom::side_pools(facts).map(|pool| pool.name().into())).collect(),
-        max_unavailable: (facts.pools.iter().map(PoolState::of))
+        side_pools: headroom::side_pools(facts).map(|pool| pool.name().into()).collect(),
+        max_unavailable: facts
+            .pools
+            .iter()
+            .map(PoolState::of)
             .map(|pool| (pool.name, pool.max_unavailable))
             .collect(),
         has_mirror_rules: facts.has_mirror_rules.seen() == Some(&true),

@@ -114,7 +114,7 @@ pub(super) fn leftovers(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let of_pools = facts.pools.iter().filter_map(|pool| ours(pool, "pool"));
     let of_nodes = facts.nodes.iter().filter_map(|node| ours(node, "node"));
     let marks: Vec<String> = of_pools.chain(of_nodes).collect();
-    let migration = (facts.network.seen()).map(|it| &it.status.migration.network_type);
+    let migration = facts.network.seen().map(|it| &it.status.migration.network_type);
     let migration = migration.filter(|it| !it.is_empty());
     found.block(
         migration

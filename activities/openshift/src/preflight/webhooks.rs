@@ -65,7 +65,7 @@ impl<'a> ClosedHook<'a> {
     }
 
     fn sees(&self, namespace: &str) -> bool {
-        (self.exempt.as_ref()).is_none_or(|exempt| !exempt.contains(namespace))
+        self.exempt.as_ref().is_none_or(|exempt| !exempt.contains(namespace))
     }
 
     fn selects(&self, labels: Option<&BTreeMap<String, String>>) -> bool {

@@ -29,16 +29,20 @@ impl RegistryAccess {
 
     /// As on a command line.
     pub fn options(&self) -> impl Iterator<Item = [&str; 2]> {
-        let logins = (self.auth_file.as_deref()).map(|file| ["--registry-auth", file]);
+        let logins = self.auth_file.as_deref().map(|file| ["--registry-auth", file]);
         let trust = self.ca_file.as_deref().map(|file| ["--registry-ca", file]);
         logins.into_iter().chain(trust)
     }
 
     /// One line for each file, as shown for approval.
     pub fn local_uses(&self) -> Vec<String> {
-        let logins = (self.auth_file.iter())
+        let logins = self
+            .auth_file
+            .iter()
             .map(|file| format!("log in to image registries with {}", quote(file)));
-        let trust = (self.ca_file.iter())
+        let trust = self
+            .ca_file
+            .iter()
             .map(|file| format!("trust the certificates in {} for registries", quote(file)));
         logins.chain(trust).collect()
     }

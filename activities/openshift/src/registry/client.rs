@@ -105,7 +105,7 @@ impl<'a> Registries<'a> {
     /// Reads the logins. Nothing is sent yet.
     pub fn new(cluster: &'a Cluster, access: &'a RegistryAccess) -> Result<Self, RegistryError> {
         let outside = cluster.outside();
-        let named = (access.auth_file.clone()).or_else(|| outside.variable("REGISTRY_AUTH_FILE"));
+        let named = access.auth_file.clone().or_else(|| outside.variable("REGISTRY_AUTH_FILE"));
         let files = match named {
             Some(file) if !outside.has_file(Path::new(&file)) => {
                 let message = format!("there is no auth file {file} on this machine");
@@ -145,7 +145,7 @@ impl<'a> Registries<'a> {
                 "manifest {reference} in {repository} is damaged: {why}"
             ))
         };
-        if (reference.parse::<Digest>()).is_ok_and(|digest| digest != Digest::of(&bytes)) {
+        if reference.parse::<Digest>().is_ok_and(|digest| digest != Digest::of(&bytes)) {
             return Err(invalid("it has another digest"));
         }
         let manifest = Manifest::parse(&bytes);
@@ -250,7 +250,7 @@ impl<'a> Registries<'a> {
             if response.status == StatusCode::UNAUTHORIZED {
                 let authorization = self.log_in(repository, &response, "pull").await?;
                 response = self.follow(read, &url, Some(&authorization)).await?;
-                (self.known().authorizations).insert(repository.clone(), authorization);
+                self.known().authorizations.insert(repository.clone(), authorization);
             }
             match response.status {
                 StatusCode::OK | StatusCode::PARTIAL_CONTENT => Ok(Some(response.body)),
@@ -281,7 +281,7 @@ impl<'a> Registries<'a> {
         challenged: &ServiceResponse,
         actions: &str,
     ) -> Result<String, RegistryError> {
-        let basic = (self.logins.of(repository)).map(|login| format!("Basic {login}"));
+        let basic = self.logins.of(repository).map(|login| format!("Basic {login}"));
         let refused = || self.refusal(repository, StatusCode::UNAUTHORIZED);
         let scope = format!("repository:{}:{actions}", repository.path());
         match Challenge::of(&challenged.headers, &scope).ok_or_else(refused)? {

@@ -94,7 +94,7 @@ impl Registries<'_> {
         images: &'a [(Image, bool)],
     ) -> BoxFuture<'a, Result<Vec<Contents>, RegistryError>> {
         let reads: Vec<_> =
-            (images.iter()).map(|(image, signed)| self.contents(image, *signed)).collect();
+            images.iter().map(|(image, signed)| self.contents(image, *signed)).collect();
         Box::pin(stream::iter(reads).buffered(AT_ONCE).try_collect())
     }
 
@@ -116,7 +116,7 @@ impl Registries<'_> {
     ) -> Result<Vec<Digest>, RegistryError> {
         let digests: Vec<&Digest> = manifest.blobs.iter().map(|blob| &blob.digest).collect();
         let reads: Vec<_> =
-            (digests.iter()).map(|digest| self.has_blob(repository, digest)).collect();
+            digests.iter().map(|digest| self.has_blob(repository, digest)).collect();
         let answers = digests.into_iter().zip(try_join_all(reads).await?);
         let gone = answers.filter(|(_, is_there)| !is_there);
         Ok(gone.map(|(digest, _)| digest.clone()).collect())

@@ -82,7 +82,7 @@ impl Registries<'_> {
 impl Payload {
     /// Whether nodes verify the images that they pull under this name.
     pub fn needs_signature(&self, repository: &Repository) -> bool {
-        (self.signed_scopes.iter()).any(|scope| repository.is_within(scope))
+        self.signed_scopes.iter().any(|scope| repository.is_within(scope))
     }
 
     /// Those of the components.
@@ -102,7 +102,9 @@ impl Payload {
         let metadata: Metadata = MIRROR_FILE
             .json(&take("release-metadata")?)
             .map_err(|error| format!("its release-metadata is not valid: {error}"))?;
-        let version = (metadata.version.parse())
+        let version = metadata
+            .version
+            .parse()
             .map_err(|_| format!("its version {:?} is not valid", metadata.version))?;
         let previous = metadata.previous.into_iter().flatten();
         let mut objects: Vec<Value> = Vec::new();
@@ -215,7 +217,7 @@ mod tests {
             let mut header = tar::Header::new_gnu();
             header.set_size(text.len() as u64);
             let path = format!("{DIRECTORY}{name}");
-            (archive.append_data(&mut header, path, text.as_bytes())).unwrap();
+            archive.append_data(&mut header, path, text.as_bytes()).unwrap();
         }
         let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
         packed.write_all(&archive.into_inner().unwrap()).unwrap();

@@ -37,7 +37,7 @@ impl MirrorRules {
     /// Those that have an effect.
     pub fn all(&self) -> impl Iterator<Item = &MirrorRule> {
         let new = self.sets.iter().flat_map(|it| &it.spec.image_digest_mirrors);
-        let old = (self.policies.iter()).flat_map(|it| &it.spec.repository_digest_mirrors);
+        let old = self.policies.iter().flat_map(|it| &it.spec.repository_digest_mirrors);
         new.chain(old).filter(|rule| has_effect(rule))
     }
 

@@ -71,7 +71,7 @@ impl Replica {
                 Health::Failed
             }
             Some(PodState::Down { .. }) => Health::Failing,
-            None => (pod.metadata.deletion_timestamp.as_ref()).map(|_| Health::Leaving)?,
+            None => pod.metadata.deletion_timestamp.as_ref().map(|_| Health::Leaving)?,
         };
         let replica = Self {
             workload: name.id,
@@ -273,7 +273,7 @@ impl<'a> Chooser<'a> {
             it.workload == own.workload && it.node != own.node && counts
         });
         let others: Vec<&Replica> = others.collect();
-        let stays_up = (others.iter()).any(|it| it.health == Health::Ready && !is_busy(it));
+        let stays_up = others.iter().any(|it| it.health == Health::Ready && !is_busy(it));
         if stays_up {
             None
         } else if others.is_empty() {

@@ -185,7 +185,7 @@ impl OpenRound {
         let name = &self.seen.pool;
         let accepted = AcceptedFindings::new();
         let observed =
-            (self.seen).when(cx, &accepted, |pool, _| Vec::from_iter(unobserved_pause(pool)));
+            self.seen.when(cx, &accepted, |pool, _| Vec::from_iter(unobserved_pause(pool)));
         observed.await?;
         let snapshot = Snapshot {
             pools: list_by_name(cluster).await?,

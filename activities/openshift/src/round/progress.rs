@@ -113,7 +113,7 @@ impl PoolProgress {
         let names = round.under_way.iter().map(|it| NodeName::new(it.name()));
         let since = |name: &NodeName| self.under_way.get(name).copied().unwrap_or(snapshot.now);
         let under_way: BTreeMap<_, _> = names.map(|it| (it.clone(), since(&it))).collect();
-        let back = (self.under_way.iter()).filter(|(name, _)| !under_way.contains_key(name));
+        let back = self.under_way.iter().filter(|(name, _)| !under_way.contains_key(name));
         // By the node's own time, since the worker may have been away.
         let took = back.filter_map(|(name, since)| {
             let ready = snapshot.nodes.get(name.as_str())?.holds("Ready")?.since()?;

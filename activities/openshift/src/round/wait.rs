@@ -243,7 +243,7 @@ impl AwaitRound {
         cx: &ActivityContext<Cluster>,
     ) -> Result<PoolProgress, ActivityError> {
         await_image(cx, &self.seen.pool, &self.seen.target).await?;
-        let snapshot = (self.seen.when(cx, &self.accepted, |_, _| Vec::new())).await?;
+        let snapshot = self.seen.when(cx, &self.accepted, |_, _| Vec::new()).await?;
         let image = self.seen.read_image(cx.world(), &snapshot).await?;
         self.seen.next(&snapshot, &image)
     }
@@ -339,7 +339,7 @@ impl AwaitRound {
             // These call a person, and a machine that has just woken has an old view of them.
             let mut nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
             nodes.retain(moves);
-            (seen.under_way).retain(|name, _| nodes.iter().any(|it| it.name() == name.as_str()));
+            seen.under_way.retain(|name, _| nodes.iter().any(|it| it.name() == name.as_str()));
         }
         Ok((first, seen))
     }

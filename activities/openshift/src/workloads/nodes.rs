@@ -224,7 +224,9 @@ impl Nodes {
         loss.stops = comparison.is_canary_cluster || comparison.is_in_wave(loss.node.as_str());
         self.lost.push(loss);
         let dead = self.lost.iter().filter(|it| is_near(it.since)).count();
-        let survivors = (self.all.iter())
+        let survivors = self
+            .all
+            .iter()
             .filter(|(name, it)| it.returned_at.is_some_and(is_near) && !self.is_lost(name))
             .count();
         if dead >= 2 && dead * 10 >= dead + survivors {

@@ -254,7 +254,7 @@ fn unready_since(pod: &WorkloadPod, started: Timestamp) -> Timestamp {
 /// then has no containers. upstream: kubelet-refuses-pods
 pub(super) fn refusal(pod: &WorkloadPod) -> Option<&str> {
     let status = &pod.status;
-    let says_so = (status.message.as_ref()).is_some_and(|it| it.starts_with("Pod was rejected"));
+    let says_so = status.message.as_ref().is_some_and(|it| it.starts_with("Pod was rejected"));
     let is_refused = status.phase.as_deref() == Some("Failed")
         && (says_so || status.container_statuses.is_empty());
     status.reason.as_deref().filter(|_| is_refused)

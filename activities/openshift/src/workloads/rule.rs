@@ -375,7 +375,8 @@ impl Tally {
     /// `owner`, that is one for each such node without a ready pod.
     fn add_refused(&mut self, owner: Option<&PodOwner>, known: Option<Timestamp>, now: Timestamp) {
         let refusals = std::mem::take(&mut self.refusals);
-        let nodes: Vec<(&String, &Refusals, Timestamp)> = (refusals.iter())
+        let nodes: Vec<(&String, &Refusals, Timestamp)> = refusals
+            .iter()
             .filter(|(node, _)| owner.is_some() || !self.ready_nodes.contains(&hash_of(&[node])))
             .filter_map(|(node, it)| Some((node, it, it.since(&self.name, now)?)))
             .collect();

@@ -406,7 +406,7 @@ impl Tracker {
         now: Timestamp,
     ) {
         let known = self.restarting.remove(&id);
-        let restarts = (tally.as_ref()).and_then(|it| it.restart_finding(known, comparison, now));
+        let restarts = tally.as_ref().and_then(|it| it.restart_finding(known, comparison, now));
         if self.restarting.len() < MOST_RESTARTING {
             self.restarting.extend(restarts.map(|it| (id, it)));
         }

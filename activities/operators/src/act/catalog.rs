@@ -148,7 +148,7 @@ pub(super) fn unfinished(object: &impl Conditions, generation: i64, goal: &str) 
         Some(it) if it.reason != "Succeeded" => {
             Some(format!("is {}: {}", it.reason, it.explanation()))
         }
-        Some(_) => (object.holds(goal).is_none()).then(|| format!("is not {goal}")),
+        Some(_) => object.holds(goal).is_none().then(|| format!("is not {goal}")),
     }
 }
 

@@ -48,7 +48,7 @@ impl PlanRef {
     fn is_approved(&self, space: &OlmNamespace) -> bool {
         let is_installed =
             || !self.csvs.is_empty() && self.csvs.iter().all(|csv| space.csv(csv).is_some());
-        (self.find_in(space)).map_or_else(is_installed, |plan| plan.spec.approved)
+        self.find_in(space).map_or_else(is_installed, |plan| plan.spec.approved)
     }
 }
 

@@ -163,7 +163,7 @@ impl OlmNamespace {
         let times = planned_at.zip(installed.metadata.creation_timestamp.as_ref());
         installed.name() == csv
             || times.is_some_and(|(planned, installed)| planned < installed)
-            || (version.zip(version_of(installed))).is_some_and(|(new, old)| is_older(new, &old))
+            || version.zip(version_of(installed)).is_some_and(|(new, old)| is_older(new, &old))
     }
 
     /// The edges that are in progress.
@@ -176,8 +176,7 @@ impl OlmNamespace {
             .map(|plan| self.about("installplan", plan.name(), "is being installed"))
             .collect();
         let has_twin = |csv: &&InstalledOperator| {
-            (self.csvs.iter())
-                .any(|other| other.name() != csv.name() && is_same_package(csv, other))
+            self.csvs.iter().any(|other| other.name() != csv.name() && is_same_package(csv, other))
         };
         reasons.extend(self.csvs.iter().filter(has_twin).map(|csv| self.phase(csv)));
         reasons

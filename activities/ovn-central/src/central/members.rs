@@ -185,7 +185,7 @@ impl SetCentralMembers {
         let Some(silent) = silent_among(&look.nodes, &joining) else {
             return Ok(());
         };
-        let label = (self.switch_to.clone()).or_else(|| required_label(look.template()));
+        let label = self.switch_to.clone().or_else(|| required_label(look.template()));
         let unlabel = label.map(|label| {
             let removal = quote(format!("{}-", label.key));
             format!("kubectl label node {} {removal} && ", quote(&silent.node))

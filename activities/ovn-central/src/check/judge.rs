@@ -487,7 +487,9 @@ fn leaving(central: &Central, node: NodeName, address: IpAddr, gone: bool) -> Le
         })
     };
     // Prefer the running pod on its node; others are leftovers.
-    let pods = (central.pods.iter())
+    let pods = central
+        .pods
+        .iter()
         .filter(|pod| pod.node.as_ref() == Some(&node) || pod.address == Some(address));
     Leaving {
         pod: pods.max_by_key(|pod| (pod.runs, pod.ready)).cloned(),

@@ -100,7 +100,7 @@ fn relabelling(look: &CentralObservation, damaged: &BTreeSet<IpAddr>) -> Option<
 fn scaling(look: &CentralObservation) -> Option<String> {
     let wanted = look.central.node_ips.len();
     let namespace = &look.namespace;
-    (usize::try_from(look.central.replicas).is_ok_and(|replicas| replicas < wanted)).then(|| {
+    usize::try_from(look.central.replicas).is_ok_and(|replicas| replicas < wanted).then(|| {
         format!(
             "each address needs a pod, so run `{}`",
             scale_command(&format!("-n {namespace} deployment/ovn-central"), wanted)
@@ -183,7 +183,7 @@ fn endless_leave(raft: &Raft, look: &CentralObservation) -> Option<String> {
 
 /// The advice when no workflow would be accepted.
 fn without_command(look: &CentralObservation, damaged: &BTreeSet<IpAddr>) -> Option<String> {
-    let mut troubles = (look.central.databases.iter()).flat_map(|raft| &raft.troubles);
+    let mut troubles = look.central.databases.iter().flat_map(|raft| &raft.troubles);
     let nodes: Vec<&Node> = damaged.iter().filter_map(|it| named(*it, look)).collect();
     if let (Some(down), [_, _, ..]) = (nodes.iter().find(|node| !is_ready(node)), &nodes[..]) {
         let name = quote(down.name());

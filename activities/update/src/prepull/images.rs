@@ -99,7 +99,7 @@ async fn in_use(cluster: &Cluster) -> Result<InUse, CallError> {
         } else {
             return;
         };
-        let containers = (pod.spec.init_containers.into_iter()).chain(pod.spec.containers);
+        let containers = pod.spec.init_containers.into_iter().chain(pod.spec.containers);
         used[place].extend(containers.map(|it| it.image));
     };
     cluster.each(&Query::default(), &mut take).await?;

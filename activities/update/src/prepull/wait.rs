@@ -161,7 +161,8 @@ impl PullProgress {
         for node in nodes {
             let pool = pools.iter().find(|pool| pool.name() == node.spec.pool.name);
             // The controller may not have told all pools yet.
-            let is_meant = (SETS.iter())
+            let is_meant = SETS
+                .iter()
                 .any(|(set, role)| sets.contains(set) && *role == node.spec.pool.name.as_str());
             if !is_meant && !pool.is_some_and(has_our_set) {
                 continue;

@@ -258,7 +258,9 @@ impl ClusterActivity for FindRhelProblems {
             };
             let is_fips = is_fips(cluster, &found.pool).await?;
             let checks = match survey.host_of(node, cluster.id().as_str(), is_fips) {
-                Ok(host) => (host.unprepared(self.target).into_iter())
+                Ok(host) => host
+                    .unprepared(self.target)
+                    .into_iter()
                     .map(|text| RHEL_HOSTS.line(CheckVerdict::Warn, text))
                     .collect(),
                 Err(text) => vec![RHEL_HOSTS.line(CheckVerdict::Block, text)],

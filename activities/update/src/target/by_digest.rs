@@ -112,7 +112,9 @@ pub(super) fn offer(
 ) -> Result<(), ActivityError> {
     let here = Minor::of(&from.version);
     let nearest = payload.previous.iter().filter(|it| Minor::of(it) == here);
-    let advice = (nearest.filter(|it| **it > from.version).min())
+    let advice = nearest
+        .filter(|it| **it > from.version)
+        .min()
         .map(|next| format!("; it does from {next}, which cluster-update can install first"));
     let untested = format!(
         "{} supports no update from {}{}.",
@@ -133,7 +135,7 @@ impl AvailableUpdates {
     pub(super) fn knows(&self, image: &str) -> bool {
         let asked = Release::unnamed(image);
         let offered = self.offers.iter().map(|offer| &offer.release);
-        (offered.chain(&self.unreachable)).any(|release| release.digest() == asked.digest())
+        offered.chain(&self.unreachable).any(|release| release.digest() == asked.digest())
     }
 }
 
@@ -175,12 +177,12 @@ impl ResolvePath {
                 }
                 path.notes.push(RISKS_UNKNOWN.to_owned());
             }
-            let own = (market.offers.iter()).filter(|it| it.release.digest() == release.digest());
+            let own = market.offers.iter().filter(|it| it.release.digest() == release.digest());
             let risks = own.flat_map(|offer| &offer.risks).map(|it| it.name.clone());
             let accepted: Vec<String> = risks.filter(|it| self.accept_risks.contains(it)).collect();
             let choice = choose(&here, &Wanted::Digest(release.image), &market, &accepted)?;
             let taken = choice.risks.iter().filter(|risk| risk.accepted);
-            (path.notes).extend(taken.map(|risk| format!("accepted by name: {risk}")));
+            path.notes.extend(taken.map(|risk| format!("accepted by name: {risk}")));
             here = choice.release;
             path.hops.push(Hop { minor: Minor::of(&here.version), release: Some(here.clone()) });
         }

@@ -188,7 +188,7 @@ fn waits_in_vain(record: &Record) -> Option<String> {
 
 /// The versions that the plan's steps name.
 fn versions_in(plan: &Plan) -> Vec<String> {
-    let words = (plan.steps.iter()).flat_map(|step| step.summary.split([' ', ',', ':']));
+    let words = plan.steps.iter().flat_map(|step| step.summary.split([' ', ',', ':']));
     let versions = words.filter(|word| word.starts_with(|first: char| first.is_ascii_digit()));
     versions.map(str::to_owned).collect()
 }

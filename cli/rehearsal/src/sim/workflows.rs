@@ -78,7 +78,7 @@ pub fn fill_in(procedure: &mut Procedure, shape: &ClusterShape) {
     let unfinished = shape.copied.as_ref().and_then(|it| it.unfinished_since());
     let from = unfinished.as_ref().unwrap_or(&shape.version);
     let next_eus = from.parse().ok().map(|from| Minor::of(&from).next_eus());
-    let by_digest = (shape.add_ons.mirror.as_ref()).is_some_and(|it| !it.update_service);
+    let by_digest = shape.add_ons.mirror.as_ref().is_some_and(|it| !it.update_service);
     match procedure {
         Procedure::EusUpdate(args) => {
             fill_in_update(&mut args.settings, shape);

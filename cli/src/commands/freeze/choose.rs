@@ -58,7 +58,7 @@ async fn by_default(app: &App) -> Result<ChosenCluster, Failure> {
     let Some(run) = run.filter(has_cluster) else {
         return own;
     };
-    if (own.as_ref()).is_ok_and(|own| run.cluster.as_deref() == Some(own.cluster.id().as_str())) {
+    if own.as_ref().is_ok_and(|own| run.cluster.as_deref() == Some(own.cluster.id().as_str())) {
         return own;
     }
     let id = run.run;
@@ -114,7 +114,7 @@ async fn by_name(app: &App, name: &str) -> Result<ChosenCluster, Failure> {
 }
 
 fn has_cluster(run: &OpenRun) -> bool {
-    (run.cluster.as_deref()).is_some_and(|id| id != Cluster::NONE)
+    run.cluster.as_deref().is_some_and(|id| id != Cluster::NONE)
 }
 
 async fn of_run(app: &App, run: &OpenRun) -> Result<ChosenCluster, Failure> {

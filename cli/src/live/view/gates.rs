@@ -30,7 +30,7 @@ impl LiveView<'_> {
             if let Some(board) = self.boards.get(run).filter(|it| is_open(it)) {
                 // The log waits for the answer, so new harm would show only after a yes.
                 let shown = &self.sitting.harm_shown;
-                if (gate_facts::harm_lines(board).iter()).any(|it| !shown.contains(it)) {
+                if gate_facts::harm_lines(board).iter().any(|it| !shown.contains(it)) {
                     self.show_question();
                 }
                 return;

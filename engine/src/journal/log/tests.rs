@@ -79,7 +79,7 @@ impl MediaFile for FaultyFile {
 
     fn reserve(&mut self, offset: u64, bytes: u64) {
         self.counts.reservations.fetch_add(1, Ordering::Relaxed);
-        (self.counts.reserved_until).store(offset + bytes, Ordering::Relaxed);
+        self.counts.reserved_until.store(offset + bytes, Ordering::Relaxed);
         self.inner.reserve(offset, bytes);
     }
 }

@@ -76,7 +76,7 @@ impl Stage {
                 let recorded = world.ledger().records.len() as u64;
                 world.ledger().upgraded_at.get_or_insert(recorded);
             }
-            Act::Undo => (world.ledger().changes.values_mut()).for_each(|it| *it = false),
+            Act::Undo => world.ledger().changes.values_mut().for_each(|it| *it = false),
             Act::Alarm => world.ledger().alarms += 1,
             Act::Notes(count) => {
                 for text in (0..count).map(|it| it.to_string()) {
@@ -145,7 +145,7 @@ impl Stage {
             Ok(Err(_)) => false,
             Err(error) => error.is_cancelled(),
         };
-        (self.build.world.ledger()).check(is_expected, "the worker lives", end);
+        self.build.world.ledger().check(is_expected, "the worker lives", end);
     }
 
     /// Gives every run what it asks for, until all have ended.
@@ -191,7 +191,7 @@ impl Stage {
             let cleans_up = case.tree.find(&|it| it.kind == Kind::Cleanup).is_some();
             return ledger.check(cleans_up, "a cancelled run needs no person", &state.open);
         }
-        let is_kept = (ledger.changes.iter()).all(|(key, holds)| key.0 != state.run || *holds);
+        let is_kept = ledger.changes.iter().all(|(key, holds)| key.0 != state.run || *holds);
         ledger.check(is_kept, "a kept change is restored", state.next_seq);
         if case.has(Flag::Watches) {
             let is_told = *ledger.reported.get(&state.run).unwrap_or(&0) == ledger.alarms;

@@ -298,5 +298,5 @@ fn combine(ends: &[WorkflowResult<u64>]) -> WorkflowResult<u64> {
     if ends.contains(&Err(WorkflowError::Cancelled)) {
         return Err(WorkflowError::Cancelled);
     }
-    (ends.iter()).try_fold(0, |value, end| Ok(mix((value, end.clone()?))))
+    ends.iter().try_fold(0, |value, end| Ok(mix((value, end.clone()?))))
 }

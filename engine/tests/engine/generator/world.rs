@@ -190,7 +190,7 @@ async fn attempt(
     cx: ActivityContext<World>,
     call: Call,
 ) -> Result<u64, ActivityError> {
-    let reply = (cx.world().ledger()).serve(class, &call, cx.attempt(), cx.now());
+    let reply = cx.world().ledger().serve(class, &call, cx.attempt(), cx.now());
     if reply != Ok(0) {
         cx.sleep(Duration::from_secs(reply.clone().unwrap_or(1))).await;
     }

@@ -32,7 +32,7 @@ fn replayed(workflow: &str, events: &[Value]) -> Step {
         two_branches,
     );
     let read = |event: &Value| serde_json::from_str(&event.to_string()).unwrap();
-    let history = (events.iter().map(read)).fold(History::of(workflow), History::then);
+    let history = events.iter().map(read).fold(History::of(workflow), History::then);
     replay(history.0, &registry).unwrap()
 }
 

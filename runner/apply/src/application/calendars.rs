@@ -29,7 +29,7 @@ pub(super) fn stated_for<'a>(
 ) -> Option<&'a FileCalendar> {
     let by_id = |one: &&FileCalendar| one.id.as_ref() == Some(&cluster.id);
     let by_name = |one: &&FileCalendar| one.id.is_none() && one.name == cluster.name;
-    (stated.iter().find(by_id)).or_else(|| stated.iter().find(by_name))
+    stated.iter().find(by_id).or_else(|| stated.iter().find(by_name))
 }
 
 /// The calendars that make these clusters work as the file says.

@@ -190,7 +190,7 @@ fn lifted(clusters: &[ClusterCalendar], wanted: &NewCalendars) -> BTreeSet<Strin
     for cluster in clusters {
         let known = [cluster.planned.as_ref(), wanted.get(&cluster.id)];
         for blackout in cluster.calendar.iter().flat_map(|it| &it.blackouts) {
-            if !(known.iter().flatten()).any(|it| it.blackouts.contains(blackout)) {
+            if !known.iter().flatten().any(|it| it.blackouts.contains(blackout)) {
                 lifted.insert(blackout.to_string());
             }
         }

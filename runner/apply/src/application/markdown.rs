@@ -134,7 +134,7 @@ fn row(group: &[&ReviewRow]) -> String {
         cell(&first.from),
         cell(&first.to),
         cell(ends.unwrap_or_default()),
-        (first.plan).map_or_else(String::new, |index| (index + 1).to_string()),
+        first.plan.map_or_else(String::new, |index| (index + 1).to_string()),
     ];
     format!("| {} |\n", cells.join(" | "))
 }

@@ -51,7 +51,7 @@ impl FilePast {
             ));
         }
         let mut stops = self.runs.stops(clusters)?;
-        stops.extend((clusters.iter()).filter_map(|id| self.repeated.get(*id).cloned()));
+        stops.extend(clusters.iter().filter_map(|id| self.repeated.get(*id).cloned()));
         Ok(stops)
     }
 
@@ -74,5 +74,5 @@ impl FilePast {
 /// The lines that say what is done to a cluster.
 fn work(file: &AppliedFile) -> impl Iterator<Item = &String> {
     let keys = ["workflow", "options", "overrides"];
-    (file.lines.iter()).filter(move |line| keys.iter().any(|key| line.starts_with(key)))
+    file.lines.iter().filter(move |line| keys.iter().any(|key| line.starts_with(key)))
 }

@@ -36,7 +36,7 @@ const REST: &str = "
 
 pub fn example(workflow: &str) -> Result<String, Failure> {
     let command = workflow_named(workflow)?;
-    let option = |name: &str| (command.get_arguments()).find(|one| one.get_long() == Some(name));
+    let option = |name: &str| command.get_arguments().find(|one| one.get_long() == Some(name));
     let mut text = String::new();
     let about = command.get_about().map(ToString::to_string);
     text.line(format!("# {}.", about.unwrap_or_default()));

@@ -109,7 +109,7 @@ impl FleetFile {
         };
         match reason {
             Some(_) if self.options.iter().any(|option| option.name == "reason") => {}
-            Some(node) => (self.options).push(FileOption::reason(&node.place, node.text()?)),
+            Some(node) => self.options.push(FileOption::reason(&node.place, node.text()?)),
             None if all().any(|option| option.name == "reason") => {}
             None => {
                 let fault = "accepting a check needs a reason, for the record";
@@ -126,7 +126,7 @@ impl FleetFile {
     }
 
     pub(crate) fn approves(&self, gate: &str) -> bool {
-        (self.approve.iter()).any(|(_, name)| NamePattern(name.clone()).matches(gate))
+        self.approve.iter().any(|(_, name)| NamePattern(name.clone()).matches(gate))
     }
 
     /// Whether an approved gate stands for a later hop in this plan than the file may mean, and the
@@ -250,7 +250,7 @@ const SOURCE_KINDS: [(&str, &[&str]); 5] = [
 fn source(node: &YamlNode, own: Option<&Path>) -> Result<ClusterSource, Failure> {
     if let Ok(name) = node.text() {
         let next = format!("for a context, write: - contexts: [{name}]");
-        return Err((node.place).refuse("clusters takes sources, not bare names", next));
+        return Err(node.place.refuse("clusters takes sources, not bare names", next));
     }
     let [labels, prefix, kubeconfig, selector, account, namespace, kinds @ ..] =
         node.fields(&keys::SOURCE)?;

@@ -400,8 +400,7 @@ fn unused_concurrency(input: &FleetInput) -> Option<String> {
     let waves = input.waves.iter().filter(is_held_back);
     let wave = waves.max_by_key(|wave| wave.clusters.len())?;
     let (most, at_once) = (input.max_concurrency(Some(wave)), input.at_once(wave, 0));
-    let whose =
-        (wave.strategy.max_concurrency).map_or_default(|_| format!(" of wave {}", wave.name));
+    let whose = wave.strategy.max_concurrency.map_or_default(|_| format!(" of wave {}", wave.name));
     let (limit, otherwise) = if wave.canary {
         ("a canary wave".to_owned(), String::new())
     } else {

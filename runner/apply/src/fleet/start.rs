@@ -52,7 +52,7 @@ impl FleetPlan {
         let mut input = self.input.clone();
         for member in input.waves.iter_mut().flat_map(|wave| &mut wave.clusters) {
             member.approvals = self.members[&member.id].prepared.plan.gates();
-            (member.approvals).retain(|gate| options.approvals.contains(gate));
+            member.approvals.retain(|gate| options.approvals.contains(gate));
         }
         input.commit = self.origin.commit();
         input.other_warnings.extend(self.cluster_warnings());

@@ -85,7 +85,7 @@ pub async fn survey(
     let count = format::count(wanted.len(), "cluster");
     context.messages.info(&format!("planning {count}"));
     let soaks = file.strategy.min_success_seconds > 0
-        || (file.waves.iter()).any(|(_, wave)| wave.strategy.soak_seconds.is_some());
+        || file.waves.iter().any(|(_, wave)| wave.strategy.soak_seconds.is_some());
     let earlier = context.runner.earlier_fleet(&file.name, soaks)?;
     let turns = Semaphore::new(PLANNING);
     let planned = wanted.into_iter().enumerate().map(async |(index, (found, words))| {

@@ -268,7 +268,7 @@ impl EusUpdateArgs {
         let images = words::listed(&self.to_image);
         let next = "`oc adm release info IMAGE -o jsonpath={.digest}` prints the digest";
         for image in &images {
-            (image.parse::<Image>()).map_err(|error| Failure::usage(error, next))?;
+            image.parse::<Image>().map_err(|error| Failure::usage(error, next))?;
         }
         let mut exact = self.on_the_way(target)?;
         // `4.18.03` must not pass for the minor release.

@@ -67,9 +67,9 @@ fn pool_sizes(texts: &[String]) -> Result<PoolSizes, Failure> {
             Some(share) => (share, "%", 100),
             None => (value, "", u16::MAX),
         };
-        let number = (number.trim().parse().ok()).filter(|number| (1..=most).contains(number));
+        let number = number.trim().parse().ok().filter(|number| (1..=most).contains(number));
         let number = number.ok_or_else(|| refuse("is no number of nodes or share of the pool"))?;
-        if (sizes.insert(PoolName::new(pool.trim()), format!("{number}{sign}"))).is_some() {
+        if sizes.insert(PoolName::new(pool.trim()), format!("{number}{sign}")).is_some() {
             return Err(refuse("names its pool a second time"));
         }
     }

@@ -190,7 +190,7 @@ impl<'a> Adviser<'a> {
 
     /// Whether another journal, a runbook or a replica has the run, and this journal at most a copy.
     pub(super) fn is_away(&self) -> bool {
-        (self.standing).is_some_and(|it| it.is_taken_over() || it.can_catch_up())
+        self.standing.is_some_and(|it| it.is_taken_over() || it.can_catch_up())
     }
 
     /// The command that brings such a run into this journal.
@@ -221,7 +221,7 @@ impl<'a> Adviser<'a> {
     }
 
     fn may_have_lost_cluster(&self) -> bool {
-        let has_answered = (self.standing).is_some_and(|it| it.owner != RunOwner::Unknown);
+        let has_answered = self.standing.is_some_and(|it| it.owner != RunOwner::Unknown);
         !has_answered && self.state.cluster.as_deref() != Some(Cluster::NONE)
     }
 }

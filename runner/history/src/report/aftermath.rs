@@ -168,7 +168,7 @@ fn left_at_the_end(run: &RunModel) -> Vec<String> {
             some_of(&pools)
         ));
     }
-    if (run.view.state.held.keys()).any(|key| is_health_check_pause(key)) {
+    if run.view.state.held.keys().any(|key| is_health_check_pause(key)) {
         notes.push("left paused if nodes may still reboot: the health checks".to_owned());
     }
     notes

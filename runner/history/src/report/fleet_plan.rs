@@ -48,9 +48,9 @@ fn wave_strategy(input: &FleetInput, wave: &FleetWave) -> String {
     let last_failure = input.max_failures(Some(wave)) + 1;
     let parts = [
         paces_itself.map(|_| format!("at most {} at once", input.at_once(wave, 0))),
-        (own.max_failures).map(|_| format!("stops at its own failure number {last_failure}")),
-        (own.progress_deadline_seconds).map(|it| format!("each must finish within {}", time(it))),
-        (own.soak_seconds).map(|it| format!("all are checked {} after its last run", time(it))),
+        own.max_failures.map(|_| format!("stops at its own failure number {last_failure}")),
+        own.progress_deadline_seconds.map(|it| format!("each must finish within {}", time(it))),
+        own.soak_seconds.map(|it| format!("all are checked {} after its last run", time(it))),
     ];
     let parts: Vec<String> = parts.into_iter().flatten().collect();
     format!("in wave {}: {}", wave.name, parts.join("; "))

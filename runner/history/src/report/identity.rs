@@ -53,9 +53,11 @@ impl Identity {
 
     /// `logged in as kube:admin, as the cluster confirmed`.
     pub fn describe(&self) -> String {
-        let login = (self.username.iter())
+        let login = self
+            .username
+            .iter()
             .map(|name| format!("logged in as {name}, as the cluster confirmed"));
-        let server = (self.by_server).then(|| "named by a token or login of the server".to_owned());
+        let server = self.by_server.then(|| "named by a token or login of the server".to_owned());
         login.chain(server).collect::<Vec<_>>().join(", and ")
     }
 }

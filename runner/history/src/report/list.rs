@@ -193,7 +193,7 @@ impl ListEntry<'_> {
 
     /// Whether it is interrupted, and `resume` continues it.
     pub fn awaits_resume(&self) -> bool {
-        let fitted = (self.model).and_then(|it| Adviser::of(it).fit(Suggestion::Resume));
+        let fitted = self.model.and_then(|it| Adviser::of(it).fit(Suggestion::Resume));
         self.state() == RunState::Interrupted
             && matches!(fitted, Some(Suggestion::Resume | Suggestion::CatchUp))
     }
@@ -390,7 +390,7 @@ pub fn table(entries: &[ListEntry<'_>], width: Option<usize>) -> String {
         } else {
             local_time::moment(run.started_at)
         };
-        let step = (entry.model).map_or_else(|| step(run), |it| step_in(&it.view));
+        let step = entry.model.map_or_else(|| step(run), |it| step_in(&it.view));
         let step = step
             .filter(|_| !entry.is_old_copy())
             .map_or_else(|| "-".to_owned(), |step| format::one_line(&step, STEP_WIDTH));

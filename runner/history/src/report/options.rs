@@ -121,7 +121,7 @@ pub(super) fn approval(details: &RunDetails<'_>, gate: &GateView) -> Option<RunO
 
 /// For an open copy of a run that has ended without this journal.
 pub(super) fn close_copy(details: &RunDetails<'_>) -> Option<RunOption> {
-    (details.adviser()).option(Suggestion::CloseCopy, "closes this copy")
+    details.adviser().option(Suggestion::CloseCopy, "closes this copy")
 }
 
 /// A watch has no step to override. It advises no change to a cluster that it does not see.

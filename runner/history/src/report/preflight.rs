@@ -31,7 +31,7 @@ pub fn text(
 ) -> String {
     let width = width.unwrap_or(WIDTH).max(NARROWEST);
     let mut text = String::new();
-    let judged = |verdict| (report.checks.iter()).filter(move |check| check.verdict == verdict);
+    let judged = |verdict| report.checks.iter().filter(move |check| check.verdict == verdict);
     for check in judged(CheckVerdict::Block).chain(judged(CheckVerdict::Warn)) {
         add_check(&mut text, check, width);
     }

@@ -60,8 +60,8 @@ pub(super) fn under_way(
 ) -> Vec<String> {
     let mut moving = rollout.clone();
     let is_at_rest = |phase| matches!(phase, NodePhase::Waiting | NodePhase::Updated);
-    (moving.nodes).retain(|node| node.trouble.is_some() || !is_at_rest(node.phase));
-    moving.total = (rollout.total).saturating_sub(rollout.updated + rollout.waiting);
+    moving.nodes.retain(|node| node.trouble.is_some() || !is_at_rest(node.phase));
+    moving.total = rollout.total.saturating_sub(rollout.updated + rollout.waiting);
     (moving.updated, moving.waiting) = (0, 0);
     table(&moving, now, width, usize::MAX).split_off(1)
 }

@@ -220,5 +220,5 @@ fn way_back(adviser: &Adviser<'_>) -> Option<RunOption> {
         "takes the run over"
     };
     // That of an ended copy is among its own options.
-    (adviser.option(command, effect)).filter(|_| command != Suggestion::CloseCopy)
+    adviser.option(command, effect).filter(|_| command != Suggestion::CloseCopy)
 }

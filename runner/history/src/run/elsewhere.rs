@@ -42,7 +42,8 @@ impl RunElsewhere {
         let standing = &self.standing;
         let adviser =
             Adviser::of_replica(&self.state, standing, self.is_journal_busy, has_terminal);
-        (adviser.command(Suggestion::Resume))
+        adviser
+            .command(Suggestion::Resume)
             .filter(|_| self.driver.is_none() && !self.is_catching_up)
     }
 }

@@ -47,7 +47,8 @@ impl fmt::Display for ForgottenFreeze<'_> {
 /// A window in which the freeze was given is lost on purpose.
 fn window_at_stake(calendar: &Calendar, freeze: &Stop, now: Timestamp) -> Option<Window> {
     let since = freeze.since.map(Timestamp::from);
-    (calendar.windows_from(now))
+    calendar
+        .windows_from(now)
         .take_while(|window| window.begins <= now.plus(NOTICE))
         .find(|window| since.is_none_or(|since| since <= window.begins))
 }

@@ -275,7 +275,7 @@ impl RunModel {
         }
         FirstApproval::collect(&mut self.first_approvals, &record.event, &self.view.state);
         if let Some(fleet) = &self.fleet {
-            (self.first_approvals).retain(|first| !first.is_left_behind(&fleet.progress));
+            self.first_approvals.retain(|first| !first.is_left_behind(&fleet.progress));
         }
         if let Some(mut plan) = plan_in(&record.event) {
             for step in &mut plan.steps {
@@ -361,7 +361,7 @@ impl RunModel {
     /// Those of its stops that have not ended.
     pub fn stops_at(&self, now: Timestamp) -> impl Iterator<Item = &Stop> {
         let is_open = self.view.state.ended.is_none();
-        (self.stops.iter()).filter(move |stop| is_open && !stop.has_expired(now))
+        self.stops.iter().filter(move |stop| is_open && !stop.has_expired(now))
     }
 
     /// Whether it has ended because it was overtaken, so that the commands in its history are outdated.
@@ -440,14 +440,14 @@ impl RunModel {
     /// The failed clusters of a fleet that goes on, until a person has dealt with them.
     pub fn failed_clusters(&self) -> impl Iterator<Item = (&MemberProgress, &str)> {
         let state = &self.view.state;
-        let open = (self.fleet.iter()).filter(|_| state.ended.is_none() && !state.cancelling);
+        let open = self.fleet.iter().filter(|_| state.ended.is_none() && !state.cancelling);
         open.flat_map(|fleet| fleet.progress.failures())
     }
 
     /// The clusters that are blocked at their turn, in a fleet that goes on.
     pub fn blocked_clusters(&self) -> impl Iterator<Item = (&MemberProgress, &Blockage)> {
         let state = &self.view.state;
-        let open = (self.fleet.iter()).filter(|_| state.ended.is_none() && !state.cancelling);
+        let open = self.fleet.iter().filter(|_| state.ended.is_none() && !state.cancelling);
         open.flat_map(|fleet| fleet.progress.blockages())
     }
 

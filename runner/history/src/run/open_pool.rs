@@ -26,7 +26,7 @@ impl OpenPool {
         for record in records {
             if let Event::ActivityScheduled { activity, input, .. } = &record.event
                 && let Some(pool) = meaning_of(activity).and_then(|it| it.pool_left_open(input))
-                && (run.held.keys()).any(|key| paused_pool(key) == Some(pool.as_str()))
+                && run.held.keys().any(|key| paused_pool(key) == Some(pool.as_str()))
                 && !pools.contains(&pool)
             {
                 pools.push(pool);

@@ -54,7 +54,8 @@ impl WorseLog {
         let mut warnings = found.warnings.clone();
         warnings.retain(|topic, _| !known.warnings.contains_key(topic));
         let news = WorseNews {
-            worse: (nodes.map(ToString::to_string))
+            worse: nodes
+                .map(ToString::to_string)
                 .chain(found.rollouts.iter().map(ToString::to_string))
                 .chain(workloads.map(ToString::to_string))
                 .chain(flapping.map(ToString::to_string))

@@ -97,8 +97,8 @@ impl FileRuns {
     pub(super) fn kept_stops(&self) -> Result<Vec<FileStop>, Failure> {
         let mut stops = self.runner.read_kept_stops(&self.name)?;
         for stop in &mut stops {
-            for later in (self.own.iter()).filter(|run| run.state.started_at > stop.since) {
-                (stop.clusters).retain(|id| !stop.is_canary && !later.clusters.contains_key(id));
+            for later in self.own.iter().filter(|run| run.state.started_at > stop.since) {
+                stop.clusters.retain(|id| !stop.is_canary && !later.clusters.contains_key(id));
             }
         }
         stops.retain(|stop| !stop.clusters.is_empty());

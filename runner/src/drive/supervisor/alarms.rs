@@ -35,5 +35,5 @@ fn first_timer(run: &OpenRun) -> Option<Timestamp> {
         OpenCommand::Timer { due_at } => Some(*due_at),
         OpenCommand::Activity(_) | OpenCommand::Gate { .. } | OpenCommand::Signal { .. } => None,
     });
-    (timers.min()).filter(|_| run.ended.is_none() && !run.is_suspended())
+    timers.min().filter(|_| run.ended.is_none() && !run.is_suspended())
 }

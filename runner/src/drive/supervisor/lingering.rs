@@ -57,7 +57,8 @@ impl Supervisor {
     pub(super) fn dismiss_if_all_linger(&self) {
         if !self.is_server() {
             let is_busy = self.is_watching() || !self.lingering.busy(&self.units).is_empty();
-            (self.lingering.is_wanted)
+            self.lingering
+                .is_wanted
                 .send_if_modified(|it| std::mem::replace(it, is_busy) != is_busy);
         }
     }

@@ -14,7 +14,7 @@ pub(super) fn fill(r: &ResourceType, object: &mut Value) {
     // An empty list stays, but null brings the default back.
     if *r == resources::HYPERCONVERGEDS
         && let Some(Value::Object(strategy)) = object.pointer_mut("/spec/workloadUpdateStrategy")
-        && (strategy.get("workloadUpdateMethods")).is_none_or(Value::is_null)
+        && strategy.get("workloadUpdateMethods").is_none_or(Value::is_null)
     {
         strategy.insert("workloadUpdateMethods".to_owned(), json!(["LiveMigrate"]));
     }

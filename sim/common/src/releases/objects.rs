@@ -107,7 +107,7 @@ pub fn is_signed(store: &Store, digest: &str) -> bool {
     let maps = store.list_in(&CONFIGMAPS, NAMESPACE);
     let labelled = maps.iter().filter(|map| label(map, LABEL).is_some());
     let entries = labelled.filter_map(|map| map["binaryData"].as_object());
-    (entries.flatten()).any(|(key, value)| key.starts_with(&prefix(digest)) && *value == good)
+    entries.flatten().any(|(key, value)| key.starts_with(&prefix(digest)) && *value == good)
 }
 
 pub fn sign(store: &Store, digest: &str) {

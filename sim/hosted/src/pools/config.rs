@@ -52,7 +52,7 @@ impl PoolManifests {
         }
         let mut maps = referenced(cx, pool, "config")?;
         let generated = [MIRRORS, SSH_KEY, &generated_name(pool)];
-        maps.extend((generated.iter()).filter_map(|map| cx.get(&CONFIGMAPS, &ns, map)));
+        maps.extend(generated.iter().filter_map(|map| cx.get(&CONFIGMAPS, &ns, map)));
         let mut all = vec![];
         for map in &maps {
             all.extend(documents(map, "config", &KINDS)?);

@@ -69,7 +69,8 @@ fn kernel_arguments(manifest: &Value) -> Vec<String> {
     let is_recommended = |profile: &&Value| {
         list("recommend").any(|rule| rule["profile"] == profile["name"] && rule["match"].is_null())
     };
-    (list("profile").filter(is_recommended))
+    list("profile")
+        .filter(is_recommended)
         .flat_map(|profile| text(profile, "/data").lines())
         .filter_map(|line| line.trim().strip_prefix("cmdline")?.split_once('='))
         .flat_map(|(_, arguments)| arguments.split_whitespace().map(str::to_owned))

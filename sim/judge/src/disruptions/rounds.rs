@@ -92,7 +92,7 @@ impl Judge<'_, '_> {
         }
         let mut all = self.evidence.disruptions.iter();
         let switch = all.rfind(|one| one.kind == Kind::NetworkSwitch && one.at <= at);
-        let since = (self.run.gates.approved_at(gate, at)).max(switch.map(|one| one.at));
+        let since = self.run.gates.approved_at(gate, at).max(switch.map(|one| one.at));
         let first = self.targets.entry((pool.to_owned(), since));
         let first =
             first.or_insert_with(|| ApprovedTarget { config: target.to_owned(), image: None });
@@ -127,7 +127,7 @@ impl Judge<'_, '_> {
     pub(super) fn in_round(&mut self, disruption: &Disruption, chosen: DateTime<Utc>) -> Ruling {
         let pool = &disruption.pool;
         let gate = format!("release-pool-{pool}");
-        (self.run.gates).require(std::slice::from_ref(&gate), chosen)?;
+        self.run.gates.require(std::slice::from_ref(&gate), chosen)?;
         if let Cause::Rollout(target) = &disruption.cause {
             self.is_approved_target(&gate, pool, target, None, chosen)?;
         }

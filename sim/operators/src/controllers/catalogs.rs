@@ -132,7 +132,7 @@ impl CatalogRegistries {
 }
 
 fn retag(cx: &ReconcileContext<'_>) {
-    let source = (cx.store).get(&CATALOGSOURCES, Some(MARKETPLACE), DEFAULT.name);
+    let source = cx.store.get(&CATALOGSOURCES, Some(MARKETPLACE), DEFAULT.name);
     let source = source.filter(|source| has_annotation(source, MANAGED_BY));
     if let Some((source, release)) = source.zip(release_of(cx, RETAGGER)) {
         change(cx, &CATALOGSOURCES, &source, |source| {

@@ -103,10 +103,10 @@ impl CsvStep<'_, '_> {
     }
 
     fn begin(&self) {
-        let newer = (self.siblings.iter()).filter(|one| version(one) > version(self.csv));
+        let newer = self.siblings.iter().filter(|one| version(one) > version(self.csv));
         let downgrades = newer.map(|one| self.pair(one));
         self.cx.shared.ledger().operators.downgrades.extend(downgrades);
-        (self.cx).create(&OPERATORCONDITIONS, objects::operator_condition(self.csv));
+        self.cx.create(&OPERATORCONDITIONS, objects::operator_condition(self.csv));
         let message = "requirements not yet checked";
         self.enter(("Pending", "RequirementsUnknown", message));
     }
@@ -126,7 +126,7 @@ impl CsvStep<'_, '_> {
 
     /// Why an operator must not be replaced. An override wins.
     fn veto(&self, csv: &Value) -> Option<String> {
-        let object = (self.cx.store).get(&OPERATORCONDITIONS, Some(namespace(csv)), name(csv))?;
+        let object = self.cx.store.get(&OPERATORCONDITIONS, Some(namespace(csv)), name(csv))?;
         let mut overrides = object["spec"]["overrides"].as_array().into_iter().flatten();
         let overridden = overrides.find(|one| one["type"] == "Upgradeable");
         let found = overridden.or_else(|| condition(&object, "Upgradeable"))?;
@@ -138,7 +138,7 @@ impl CsvStep<'_, '_> {
         if self.deployment.is_none() {
             self.enter(("Pending", "NeedsReinstall", &self.waiting()));
         } else if self.is_observed() && counts.iter().all(|field| self.count(field) == 1) {
-            let running = (self.siblings.iter()).filter(|one| phase(one) == "Succeeded");
+            let running = self.siblings.iter().filter(|one| phase(one) == "Succeeded");
             let doubles = running.map(|one| self.pair(one));
             self.cx.shared.ledger().operators.doubles.extend(doubles);
             self.enter(SUCCEEDED);
@@ -175,7 +175,7 @@ impl CsvStep<'_, '_> {
             return;
         }
         let ns = namespace(self.csv);
-        let changed = (self.cx).modify(&CLUSTERSERVICEVERSIONS, Some(ns), name(self.csv), |csv| {
+        let changed = self.cx.modify(&CLUSTERSERVICEVERSIONS, Some(ns), name(self.csv), |csv| {
             csv["status"] = objects::csv_status(state, self.cx.now);
         });
         if let Some(csv) = changed.filter(|_| ns == SHARED) {
@@ -212,12 +212,13 @@ impl CsvStep<'_, '_> {
     }
 
     fn is_observed(&self) -> bool {
-        (self.deployment.as_deref())
+        self.deployment
+            .as_deref()
             .is_some_and(|one| one["status"]["observedGeneration"] == one["metadata"]["generation"])
     }
 
     fn is_late(&self) -> bool {
-        let progress = (self.deployment.as_deref()).and_then(|one| condition(one, "Progressing"));
+        let progress = self.deployment.as_deref().and_then(|one| condition(one, "Progressing"));
         progress.is_some_and(|one| one["reason"] == "ProgressDeadlineExceeded")
     }
 }

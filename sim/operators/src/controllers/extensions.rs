@@ -113,7 +113,9 @@ fn choose<'a>(packages: &'a [Package], extension: &Value) -> Option<&'a Bundle> 
     let installed = text(extension, "/status/install/bundle/name");
     let version = parse(text(extension, "/status/install/bundle/version"));
     let is_free = installed.is_empty() || wanted["upgradeConstraintPolicy"] == "SelfCertified";
-    (package.channels.iter())
+    package
+        .channels
+        .iter()
         .filter(|channel| names.is_none_or(|all| all.iter().any(|name| *name == channel.name)))
         .flat_map(|channel| &channel.entries)
         .filter(|one| range.is_none_or(|range| in_range(range, &one.version)))

@@ -147,7 +147,7 @@ impl Controller for Olm {
             match task {
                 OlmTask::Catalogs => self.catalogs.sync(cx, queue, causes),
                 OlmTask::Resolve(ns) => {
-                    (self.subscriptions).sync(cx, queue, &self.catalogs, causes, &ns);
+                    self.subscriptions.sync(cx, queue, &self.catalogs, causes, &ns);
                 }
                 OlmTask::Plans(ns) => plans::sync(cx, queue, causes, &ns),
                 OlmTask::Csvs(ns) => csvs::sync(cx, &ns),

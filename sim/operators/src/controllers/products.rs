@@ -64,7 +64,8 @@ impl ProductOperators {
                 continue;
             }
             let csvs = cx.store.list_in(&CLUSTERSERVICEVERSIONS, listing.namespace);
-            let newest = (csvs.iter())
+            let newest = csvs
+                .iter()
                 .filter(|csv| package_of(csv) == listing.package)
                 .filter(|csv| matches!(text(csv, "/status/phase"), "Succeeded" | "Replacing"))
                 .max_by_key(|csv| parse(text(csv, "/spec/version")));
@@ -111,8 +112,7 @@ impl ProductOperators {
         queue: &mut OlmQueue,
         product: &RunningProduct<'_>,
     ) {
-        let Some(object) =
-            (cx.store).get(&HYPERCONVERGEDS, Some(product.namespace), VIRTUALIZATION)
+        let Some(object) = cx.store.get(&HYPERCONVERGEDS, Some(product.namespace), VIRTUALIZATION)
         else {
             return;
         };

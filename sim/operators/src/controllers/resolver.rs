@@ -57,12 +57,14 @@ fn channel<'a>(catalogs: &[Catalog<'a>], subscription: &Value) -> Result<&'a Cha
     let packages = catalog
         .and_then(|(_, packages)| *packages)
         .ok_or_else(|| missing(format!("from catalog {source} in namespace {ns}")))?;
-    let found = (packages.iter().find(|one| one.name == package))
+    let found = packages
+        .iter()
+        .find(|one| one.name == package)
         .ok_or_else(|| missing(format!("in package {package} in the catalog")))?;
     let wanted = Some(channel).filter(|name| !name.is_empty());
     let wanted = wanted.unwrap_or(found.default_channel());
     let what = || format!("in channel {channel} of package {package} in the catalog");
-    (found.channels.iter().find(|one| one.name == wanted)).ok_or_else(|| missing(what()))
+    found.channels.iter().find(|one| one.name == wanted).ok_or_else(|| missing(what()))
 }
 
 /// A channel without an edge from the installed CSV is no error.

@@ -195,7 +195,7 @@ fn find_creator(cx: &ReconcileContext<'_>, subscription: &mut Value) -> bool {
     if creator.is_empty() || !plan_name(subscription).is_empty() {
         return true;
     }
-    let Some(plan) = (cx.store).get(&INSTALLPLANS, Some(namespace(subscription)), creator) else {
+    let Some(plan) = cx.store.get(&INSTALLPLANS, Some(namespace(subscription)), creator) else {
         return false;
     };
     let first = text(subscription, "/spec/startingCSV").to_owned();
@@ -227,7 +227,8 @@ fn draft(
     all: &[Arc<Value>],
     edges: &[ResolvedEdge],
 ) -> Option<PlanDraft> {
-    let targets: BTreeMap<String, String> = (edges.iter())
+    let targets: BTreeMap<String, String> = edges
+        .iter()
         .filter(|edge| text(&edge.subscription, "/status/currentCSV") != edge.bundle.name)
         .map(|edge| (name(&edge.subscription).to_owned(), edge.bundle.name.clone()))
         .collect();
@@ -235,7 +236,7 @@ fn draft(
         return None;
     }
     let plans = cx.store.list_in(&INSTALLPLANS, ns);
-    let known = (all.iter()).filter_map(|one| one["status"]["installPlanGeneration"].as_i64());
+    let known = all.iter().filter_map(|one| one["status"]["installPlanGeneration"].as_i64());
     let newest = plans.iter().map(|plan| generation(plan)).chain(known).max();
     let steps = edges.iter().flat_map(|edge| {
         objects::plan_steps(&edge.bundle, &edge.subscription, edge.replaces.as_deref())
@@ -249,7 +250,7 @@ fn draft(
 /// Writes a new plan's status. A plan that a client has changed before that never gets one.
 fn finish(cx: &ReconcileContext<'_>, all: &[Arc<Value>], draft: &PlanDraft) {
     let plan = &draft.stored;
-    let now = (cx.store).get(&INSTALLPLANS, Some(namespace(plan)), name(plan));
+    let now = cx.store.get(&INSTALLPLANS, Some(namespace(plan)), name(plan));
     if now.as_ref() != Some(plan) {
         let message = "error ensuring InstallPlan: the object has been modified";
         let value = ConditionValue::new("True", "EnsureInstallPlanFailed", message);

@@ -25,7 +25,7 @@ pub(super) fn change(
 
 pub(super) fn delete(cx: &ReconcileContext<'_>, r: &ResourceType, object: &Value) {
     let unconditional = Preconditions::default();
-    if let Err(error) = (cx.store).delete(r, scope(r, object), name(object), &unconditional) {
+    if let Err(error) = cx.store.delete(r, scope(r, object), name(object), &unconditional) {
         tracing::debug!(%error, "what OLM deletes was already gone");
     }
 }

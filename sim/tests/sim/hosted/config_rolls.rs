@@ -25,7 +25,7 @@ spec: {kubeletConfig: {maxPods: 300}}
 fn write(sim: &Sim, name: &str, key: &str, text: &str) {
     let data = json!({ key: text });
     let edit = |map: &mut Value| map["data"] = data.clone();
-    if (sim.store().modify(&CONFIGMAPS, Some("clusters"), name, edit)).is_err() {
+    if sim.store().modify(&CONFIGMAPS, Some("clusters"), name, edit).is_err() {
         let map = json!({ "metadata": { "name": name, "namespace": "clusters" }, "data": data });
         sim.store().create(&CONFIGMAPS, map).expect("a ConfigMap");
     }

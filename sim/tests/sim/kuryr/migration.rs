@@ -170,14 +170,13 @@ async fn services_get_new_addresses_and_a_fixed_one_waits_for_kuryrs_balancer() 
     migrate(&sim).await;
     assert_ne!(address("web"), web);
     let cloud = CloudClient::of(&sim).await;
-    let floating =
-        async |address: &str| {
-            cloud
+    let floating = async |address: &str| {
+        cloud
                 .get(&format!("/network/v2.0/floatingips?floating_ip_address={address}"))
                 .await
                 .body["floatingips"][0]
                 .clone()
-        };
+    };
     let old =
         get(&sim, &KURYRLOADBALANCERS, Some("shop-0"), "fixed")["status"]["loadbalancer"].clone();
     assert_eq!(floating(&fixed).await["port_id"], old["port_id"]);

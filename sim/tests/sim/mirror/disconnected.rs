@@ -190,8 +190,7 @@ async fn a_rule_is_rolled_out_without_a_reboot_and_drains_only_if_unsafe() {
         let all = sim.disruptions();
         assert_eq!(all.len(), drains, "{rule}: {all:?}");
         assert!(
-            (all.iter())
-                .all(|it| it.kind == Kind::Drain && matches!(it.cause, Cause::MirrorRule(_)))
+            all.iter().all(|it| it.kind == Kind::Drain && matches!(it.cause, Cause::MirrorRule(_)))
         );
 
         let set = format!("{CONFIG}/image{}mirrorsets/ours", kind.to_lowercase());

@@ -92,7 +92,7 @@ async fn a_control_plane_node_that_boots_is_down() {
 async fn a_node_is_drained_once_it_is_cordoned_and_its_pods_are_gone() {
     let admin = Admin::new();
     let sim = &admin.sim;
-    (admin.vcenter()).change_vm("master-0", |vm| vm.ignores_shutdown = true);
+    admin.vcenter().change_vm("master-0", |vm| vm.ignores_shutdown = true);
     let cordon = json!({ "spec": { "unschedulable": true } });
     patch(sim, "/api/v1/nodes/master-0", cordon).await;
     admin.call("master-0", "ShutdownGuest", "").await;

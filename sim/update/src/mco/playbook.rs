@@ -72,8 +72,7 @@ impl Playbooks {
         let object = cx.informer.nodes.get(node);
         let object = object.ok_or(PlaybookEnd::Unreachable)?;
         let is_off = matches!(cx.shared.hosts.get(node), Some(Host::Down(it)) if it.is_off());
-        let record =
-            |kind| (cx.store).note_disruption(kind, node, pool_of(object), Cause::Playbook);
+        let record = |kind| cx.store.note_disruption(kind, node, pool_of(object), Cause::Playbook);
         match (upgrade.task, upgrade.fault) {
             (PlaybookTask::Cordon | PlaybookTask::Install, _) if is_off => {
                 Err(PlaybookEnd::Unreachable)

@@ -225,7 +225,7 @@ impl NodeUpdate {
                 && Some(earlier.at) < joined
                 && config.is_some_and(|config| differ_by_script(&config, new))
         };
-        created(new) < joined && (cx.store.disruptions.all().iter()).any(is_rollout_without_script)
+        created(new) < joined && cx.store.disruptions.all().iter().any(is_rollout_without_script)
     }
 
     fn note(&self, cx: &ReconcileContext<'_>, kind: Kind, node: &str) {

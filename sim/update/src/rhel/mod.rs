@@ -187,7 +187,9 @@ impl RhelHosts {
     fn inventory(&self) -> Vec<(String, bool)> {
         let nodes = self.store.list(&NODES);
         let state = self.state();
-        (nodes.iter().filter(|node| is_rhel(node)))
+        nodes
+            .iter()
+            .filter(|node| is_rhel(node))
             .filter_map(|node| match state.elsewhere.get(name(node)) {
                 Some(None) => None,
                 group => Some((name(node).to_owned(), group.is_none())),

@@ -317,7 +317,7 @@ async fn the_check_after_the_soak_time_runs_the_probes() {
 async fn an_open_fleet_goes_on_without_its_safeguards_and_says_so() {
     let shape = ClusterShape::default().with_pools("worker=2").unwrap();
     let mut clusters = SimulatedFleet::of_shape(1, &shape.with_version("4.18.4"));
-    clusters.runner = (clusters.runner.clone()).planning_for(ReplicaOptions::default());
+    clusters.runner = clusters.runner.clone().planning_for(ReplicaOptions::default());
     clusters.update["terms"] = json!({"extras": {"alerts": {}}});
     let input = clusters.plan(&[1], tolerating(0)).await;
     let fleet = clusters.start(input).await;
@@ -339,11 +339,11 @@ async fn an_open_fleet_goes_on_without_its_safeguards_and_says_so() {
 async fn a_cluster_whose_login_may_not_list_all_pods_is_blocked_unless_that_is_declined() {
     let shape = ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..ClusterShape::default() };
     let mut clusters = SimulatedFleet::of_shape(1, &shape);
-    clusters.runner = (clusters.runner.clone()).planning_for(ReplicaOptions::default());
+    clusters.runner = clusters.runner.clone().planning_for(ReplicaOptions::default());
     clusters.workflow = "ovn-central-remove";
     let everywhere = json!({"verbs": ["list"], "resource": "pods", "namespace": ""});
     let faults = json!({"api": [{"on": everywhere, "effect": "forbidden"}]});
-    (clusters.sims[0].faults()).add(serde_json::from_value(faults).unwrap());
+    clusters.sims[0].faults().add(serde_json::from_value(faults).unwrap());
     for (mode, is_blocked) in [("block", true), ("off", false)] {
         let settings = json!({"extras": {"workloads": {"mode": mode}}});
         clusters.update = json!({"node": "control-plane-2", "terms": settings});

@@ -88,8 +88,7 @@ impl SimulatedFleet {
         let earlier = self.runner.earlier_fleet(fleet, true)?;
         let access = access_to(&self.sims[cluster]);
         let planner = self.runner.planner(&access).await?;
-        let standing =
-            (self.runner).member_standing(planner, &access, &earlier, self.input(), true);
+        let standing = self.runner.member_standing(planner, &access, &earlier, self.input(), true);
         standing.await
     }
 

@@ -318,7 +318,7 @@ async fn a_migration_is_ahead_then_continued_then_done() {
 
     let mut input = clusters.plan(&[1], tolerating(0)).await;
     let gate = "switch-network".to_owned();
-    (input.waves[0].clusters[0].approvals).retain(|other| *other != gate);
+    input.waves[0].clusters[0].approvals.retain(|other| *other != gate);
     let fleet = clusters.start(input).await;
     finish(clusters.resume(None).await).await;
     send(&clusters, child(fleet, 0), Action::Reject { gate }).await;

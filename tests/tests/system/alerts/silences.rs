@@ -193,7 +193,7 @@ fn proof() -> Proof {
         workflow: "cluster-update",
         input: input(&json!({"mode": "block", "silence": []})),
         approvals: vec!["release-pool-worker".to_owned()],
-        shape: (ClusterShape::default().with_nodes("3+2")).expect("it can be"),
+        shape: ClusterShape::default().with_nodes("3+2").expect("it can be"),
         hooks: Hooks {
             after: |cluster| async { assert_eq!(active(&cluster.sim), 0) }.boxed_local(),
             ..Hooks::default()

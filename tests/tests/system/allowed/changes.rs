@@ -59,7 +59,7 @@ pub(super) async fn apply(sim: &Sim, name: &str, spec: Value) {
 }
 
 async fn delete(sim: &Sim, name: &str) {
-    let deleted = (sim.store()).delete(&MACHINECONFIGS, None, name, &Preconditions::default());
+    let deleted = sim.store().delete(&MACHINECONFIGS, None, name, &Preconditions::default());
     deleted.expect("it exists");
     sim.clock().sleep(MINUTE * 3).await;
 }
@@ -143,7 +143,7 @@ fn a_change_between_the_nights_reaches_no_node_before_its_approval() {
         cluster.assert_at_gate(GATE);
         assert!(first_night < 7 && rebooted_workers(sim).len() == first_night);
         let disruptions = sim.disruptions();
-        assert!((disruptions.iter()).all(|it| it.at.day() == disruptions[0].at.day()));
+        assert!(disruptions.iter().all(|it| it.at.day() == disruptions[0].at.day()));
         let text = cluster.gate_text(GATE);
         for part in ["99-worker-chrony", "file /etc/chrony.conf"] {
             assert!(text.contains(part), "{text}");

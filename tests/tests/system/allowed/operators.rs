@@ -147,7 +147,7 @@ fn no_hop_is_requested_after_an_operator_has_objected() {
                 all.retain(|it| it["type"] != "Upgradeable");
                 all.push(json!({"type": "Upgradeable", "status": "False", "reason": "Slow"}));
             };
-            (sim.store().modify(&CLUSTEROPERATORS, None, "etcd", object)).unwrap();
+            sim.store().modify(&CLUSTEROPERATORS, None, "etcd", object).unwrap();
         })
         .await;
         assert!(!is_open(&cluster, "request-update"));

@@ -38,7 +38,7 @@ fn mock() -> (SocketAddr, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("it is bound");
     let (report, requests) = channel();
-    std::thread::spawn(move || (listener.incoming()).try_for_each(|it| answer(&it?, &report)));
+    std::thread::spawn(move || listener.incoming().try_for_each(|it| answer(&it?, &report)));
     (address, requests)
 }
 

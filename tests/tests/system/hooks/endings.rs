@@ -110,7 +110,7 @@ impl HookTrial {
     }
 
     fn shop(&self) -> Value {
-        let shop = (self.cluster.sim.store()).get(&CONFIGMAPS, Some("default"), "shop");
+        let shop = self.cluster.sim.store().get(&CONFIGMAPS, Some("default"), "shop");
         shop.expect("it stays")["data"].clone()
     }
 

@@ -325,7 +325,7 @@ impl AttemptHook for Upset {
         result: Result<Json, ActivityError>,
     ) -> Result<Json, ActivityError> {
         let take = |times: u32| times.checked_sub(1).filter(|_| info.activity.contains("hook"));
-        if (self.times.try_update(Ordering::Relaxed, Ordering::Relaxed, take)).is_err() {
+        if self.times.try_update(Ordering::Relaxed, Ordering::Relaxed, take).is_err() {
             return result;
         }
         self.clock.jump(self.minutes * 60_000);

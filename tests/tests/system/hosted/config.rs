@@ -259,7 +259,7 @@ async fn a_pool_that_gets_nodes_after_the_checks_stops_the_change_of_the_cluster
     let scale = async || {
         let grow = |pool: &mut Value| pool["spec"]["replicas"] = json!(1);
         let store = trial.cluster.sim.store();
-        (store.modify(&NODEPOOLS, Some("clusters"), "shop-a", grow)).unwrap();
+        store.modify(&NODEPOOLS, Some("clusters"), "shop-a", grow).unwrap();
     };
     trial.start_until(&input(&[IMAGE]), &GATES, "sample 1 of 3", scale).await;
     assert_has(&trial.at_gate("retry-config"), &["roll the nodes of shop-a"]);

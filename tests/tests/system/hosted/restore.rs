@@ -331,7 +331,7 @@ async fn a_login_that_could_not_finish_removes_nothing() {
         run(&cluster, &input(name, "nightly"), &[]).await;
         let on = json!({"verbs": [verb], "resource": format!("{resource}.*")});
         let script = json!({"api": [{"on": on, "effect": "forbidden"}]});
-        (cluster.sim.faults()).add(serde_json::from_value(script).unwrap());
+        cluster.sim.faults().add(serde_json::from_value(script).unwrap());
         cluster.approve(&format!("destroy-{name}")).await.unwrap();
         let question = assert_at_gate(&cluster, "retry-rights");
         assert_says(&question, &format!("may not {verb} {resource}"));

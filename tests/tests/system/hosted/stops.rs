@@ -166,7 +166,7 @@ async fn a_persons_pause_is_not_taken_for_the_runs_own() {
                 assert_halted(&trial).await;
             }
             let pause = |pool: &mut Value| pool["spec"]["pausedUntil"] = json!("true");
-            (store.modify(&NODEPOOLS, Some("clusters"), "shop-a", pause)).unwrap();
+            store.modify(&NODEPOOLS, Some("clusters"), "shop-a", pause).unwrap();
             trial.cluster.sim.clock().sleep(10 * MINUTE).await;
             trial.cancel().await;
         };

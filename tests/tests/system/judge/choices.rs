@@ -122,7 +122,7 @@ fn a_choice_needs_the_approval_of_its_configuration() {
     in_rounds().open(2, WORKERS).rolls(3, 3).breaks(lacks);
     let first = || approved().rolls(3, 3);
     first().open(4, WORKERS).rolls(5, 5).breaks(lacks);
-    (first().chooses(5, "newer")).breaks("not for the approved new");
+    first().chooses(5, "newer").breaks("not for the approved new");
     first().pass(4, WORKERS).chooses(5, "newer").passes(0);
 }
 
@@ -218,7 +218,7 @@ fn between_rounds_the_controller_may_not_go_on_by_itself() {
 #[test]
 fn the_next_run_does_not_answer_for_a_node_that_the_last_one_chose() {
     let chosen = approved().chooses(2, "new").end(3);
-    let mut case = (chosen.say(4, Word::Start(start("eus-update")))).node(2, 8);
+    let mut case = chosen.say(4, Word::Start(start("eus-update"))).node(2, 8);
     case.evidence.disruptions[0].at = hour(7);
     case.has_excuse(Excuse::Earlier);
 }
@@ -229,8 +229,8 @@ fn a_migration_chooses_nodes_behind_its_own_gates_and_in_windows() {
         [("sdn-to-ovn", "prepare-nodes"), ("sdn-to-ovn", "adopt"), ("ovn-to-sdn", "prepare-nodes")]
     {
         let unapproved = Case::at_night(workflow).pass(1, WORKERS);
-        (unapproved.rolls(3, 3)).breaks("lacks the approval of prepare-nodes");
-        let begun = || (Case::at_night(workflow).pass(1, gate).drain(2, "master")).rolls(3, 3);
+        unapproved.rolls(3, 3).breaks("lacks the approval of prepare-nodes");
+        let begun = || Case::at_night(workflow).pass(1, gate).drain(2, "master").rolls(3, 3);
         begun().rolls(26, 26).passes(0);
         begun().rolls(7, 7).breaks(OUTSIDE);
         begun().say(4, Word::Pause).rolls(5, 5).breaks("paused");

@@ -212,8 +212,8 @@ fn what_another_actor_causes_must_be_reported_at_the_time() {
         update().see(at, Fact::Undone { key, away_since })
     };
     let key = "pool/worker/paused";
-    (undone(3, 2, key).drain(3, "worker")).has_excuse(Excuse::Reported);
-    (undone(9, 1, key).drain(3, "worker")).has_excuse(Excuse::Reported);
+    undone(3, 2, key).drain(3, "worker").has_excuse(Excuse::Reported);
+    undone(9, 1, key).drain(3, "worker").has_excuse(Excuse::Reported);
     undone(2, 1, key).drain(3, "worker").breaks("lacks");
     undone(3, 2, key).drain(3, "infra").breaks("lacks");
     undone(9, 4, key).drain(3, "worker").breaks("lacks");
@@ -237,7 +237,8 @@ fn a_second_drain_without_a_reboot_is_judged_too() {
     let drained = || Case::at_night("vsphere-hardware").pass(2, "upgrade-workers");
     let again = |at| {
         let cordon = json!({"spec": {"unschedulable": true}});
-        (drained().write(3, "nodes/node-1", cordon.clone()))
+        drained()
+            .write(3, "nodes/node-1", cordon.clone())
             .happens(3, Kind::Drain, "", Cause::Client)
             .write(at, "nodes/node-1", cordon)
             .write(at, "pods/web/eviction", json!({}))
@@ -336,18 +337,18 @@ fn a_shutdown_needs_the_gate_of_its_role_and_a_window_of_its_own() {
     let control_plane = || hardware("upgrade-control-plane");
     let third = drain(drain(drain(control_plane(), 3), 3), 3);
     third.breaks("node-3");
-    (control_plane().off(3, SHUTDOWN)).breaks("approval of upgrade-workers");
+    control_plane().off(3, SHUTDOWN).breaks("approval of upgrade-workers");
     update().off(3, SHUTDOWN).breaks("lacks the approval");
     let hard = PowerOff { is_hard: true, ..SHUTDOWN };
-    (workers().off(3, hard.clone())).breaks("approval of power-off-node-1");
+    workers().off(3, hard.clone()).breaks("approval of power-off-node-1");
     hardware("power-off-node-1").off(3, hard.clone()).passes(0);
-    (hardware("power-off-node-1").off(7, hard)).breaks("outside the windows");
+    hardware("power-off-node-1").off(7, hard).breaks("outside the windows");
 }
 
 #[test]
 fn no_gate_allows_an_undrained_node_or_a_second_member() {
     let undrained = PowerOff { is_drained: false, ..SHUTDOWN };
-    (hardware("upgrade-workers").off(3, undrained)).breaks("not drained");
+    hardware("upgrade-workers").off(3, undrained).breaks("not drained");
     let member = |peer: Option<&str>| PowerOff {
         is_control_plane: true,
         peer_down: peer.map(str::to_owned),
@@ -355,8 +356,8 @@ fn no_gate_allows_an_undrained_node_or_a_second_member() {
     };
     let approved = || hardware("upgrade-control-plane");
     approved().off(3, member(None)).passes(0);
-    (approved().off(3, member(Some("master-0")))).breaks("while master-0 was down");
-    (hardware("upgrade-workers").off(3, member(None))).breaks("upgrade-control-plane");
+    approved().off(3, member(Some("master-0"))).breaks("while master-0 was down");
+    hardware("upgrade-workers").off(3, member(None)).breaks("upgrade-control-plane");
 }
 
 #[tokio::test(start_paused = true)]

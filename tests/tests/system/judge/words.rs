@@ -28,7 +28,7 @@ fn nothing_new_begins_after_a_stop() {
         let left_open = stopped(in_rounds()).set_paused(2, false);
         left_open.node(4, 4).breaks(why);
         let cordon = json!({"spec": {"unschedulable": true}});
-        (stopped(update()).write(4, "nodes/worker-0", cordon)).breaks(why);
+        stopped(update()).write(4, "nodes/worker-0", cordon).breaks(why);
     }
 }
 
@@ -110,8 +110,8 @@ fn less_time_holds_at_once_and_more_time_from_its_approval() {
 fn an_override_expires_and_fits_its_step() {
     let outside = "outside the windows";
     update().say(7, Word::Override).update(13, HOP).passes(0);
-    (update().say(7, Word::Override).update(14, HOP)).breaks(outside);
-    (update().pass(7, "window-pool-worker").update(8, HOP)).breaks(outside);
+    update().say(7, Word::Override).update(14, HOP).breaks(outside);
+    update().pass(7, "window-pool-worker").update(8, HOP).breaks(outside);
     let workers = |gate| update().pass(2, WORKERS).pass(7, gate).drain(8, "worker");
     workers("window-pool-worker").passes(0);
     workers("window-pool-infra").breaks(outside);
@@ -124,10 +124,10 @@ fn under_a_rule_only_enough_other_people_approve() {
     let start = Start { rule: Some(rule), ..start("eus-update") };
     let approve = |case: Case, gate: &str, people: &[&str]| {
         let word = Word::Approve(gate.to_owned());
-        (people.iter()).fold(case, |case, who| case.say_as(who, 2, word.clone()))
+        people.iter().fold(case, |case, who| case.say_as(who, 2, word.clone()))
     };
     let plan = |people| approve(Case::of(start.clone()), "plan", people);
-    (plan(&["ana", "ben", "ben"]).update(3, HOP)).breaks("before enough people");
+    plan(&["ana", "ben", "ben"]).update(3, HOP).breaks("before enough people");
     plan(&["ben", "cem"]).update(3, HOP).passes(0);
     let pool = |people| approve(plan(&["ben", "cem"]).open(2, WORKERS), WORKERS, people);
     pool(&["ana", "ben"]).drain(3, "worker").breaks("lacks");

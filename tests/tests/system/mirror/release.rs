@@ -24,7 +24,7 @@ pub(super) const ELSEWHERE: &str = "/other";
 
 pub(crate) fn shape(add_ons: &str) -> ClusterShape {
     let add_ons = format!("stale-mirror{add_ons}");
-    (ClusterShape::default().with_add_ons(&add_ons)).expect("known add-ons")
+    ClusterShape::default().with_add_ons(&add_ons).expect("known add-ons")
 }
 
 pub(crate) fn input(path: &str) -> Value {
@@ -84,7 +84,7 @@ fn assert_no_pod(cluster: &TestCluster, what: &str) {
 pub(super) fn remove_tag_mirrors(cluster: &TestCluster) {
     let edit = |set: &mut Value| set["spec"]["imageTagMirrors"] = json!([]);
     let store = cluster.sim.store();
-    (store.modify(&IMAGETAGMIRRORSETS, None, "itms-release-0", edit)).expect("it exists");
+    store.modify(&IMAGETAGMIRRORSETS, None, "itms-release-0", edit).expect("it exists");
 }
 
 async fn settle(cluster: &TestCluster) {
@@ -207,7 +207,7 @@ async fn a_signature_by_another_key_blocks() {
     let edit = |map: &mut Value| map["data"]["verifier-public-key-site"] = json!("no key");
     let store = cluster.sim.store();
     let namespace = Some("openshift-config-managed");
-    (store.modify(&CONFIGMAPS, namespace, "release-verification", edit)).unwrap();
+    store.modify(&CONFIGMAPS, namespace, "release-verification", edit).unwrap();
     let blockers = cluster.blockers(&by_digest(&cluster, "")).await.unwrap();
     assert_has(&blockers.concat(), "no good signature by verifier-public-key-site");
 }
@@ -249,7 +249,7 @@ async fn rules_are_only_added_and_a_paused_pool_blocks_them() {
     let drained = cluster.sim.disruptions().len();
     let pause = |cluster: &TestCluster, paused: bool| {
         let edit = |pool: &mut Value| pool["spec"]["paused"] = json!(paused);
-        (cluster.sim.store()).modify(&MACHINECONFIGPOOLS, None, "worker", edit)
+        cluster.sim.store().modify(&MACHINECONFIGPOOLS, None, "worker", edit)
     };
     pause(&cluster, true).unwrap();
     let blockers = cluster.blockers(&by_digest(&cluster, ELSEWHERE)).await;
@@ -263,7 +263,7 @@ async fn rules_are_only_added_and_a_paused_pool_blocks_them() {
     let cluster = cluster.next_run(RELEASE_MIRROR);
     start(&cluster, &by_digest(&cluster, "/third")).await;
     report(&cluster);
-    let ours = (cluster.sim.store().get(&IMAGEDIGESTMIRRORSETS, None, OURS)).unwrap();
+    let ours = cluster.sim.store().get(&IMAGEDIGESTMIRRORSETS, None, OURS).unwrap();
     let rules = ours["spec"]["imageDigestMirrors"].as_array().unwrap();
     let first = rules.iter().filter(|rule| rule["source"] == RELEASES);
     assert_eq!(
@@ -279,9 +279,9 @@ async fn a_rule_that_would_hide_a_wider_one_by_tag_blocks() {
     let store = cluster.sim.store();
     let wider = json!([{"source": "quay.io", "mirrors": [MIRROR]}]);
     let edit = |set: &mut Value| set["spec"]["imageTagMirrors"] = wider.clone();
-    (store.modify(&IMAGETAGMIRRORSETS, None, "itms-release-0", edit)).unwrap();
+    store.modify(&IMAGETAGMIRRORSETS, None, "itms-release-0", edit).unwrap();
     let any = Preconditions::default();
-    (store.delete(&IMAGEDIGESTMIRRORSETS, None, "idms-release-0", &any)).unwrap();
+    store.delete(&IMAGEDIGESTMIRRORSETS, None, "idms-release-0", &any).unwrap();
     let blockers = cluster.blockers(&by_digest(&cluster, "")).await.unwrap();
     assert_has(&blockers.concat(), "hide the mirrors by tag of quay.io");
 }

@@ -177,7 +177,7 @@ async fn adopting_run_reverts_temporary_changes_of_a_cancelled_migration() -> Re
     // A role that allows no replica must not prolong the outage.
     let faults =
         serde_json::json!({"api": [{"on": {"resource": "secrets"}, "effect": "forbidden"}]});
-    (run.cluster.sim.faults()).add(serde_json::from_value(faults)?);
+    run.cluster.sim.faults().add(serde_json::from_value(faults)?);
     run.expect(0, &["adopt-procedure", "sdn-to-ovn", "--yes"]).await;
     let left = run.expect(0, &["leftovers"]).await;
     ensure!(

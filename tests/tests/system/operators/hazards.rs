@@ -229,7 +229,7 @@ async fn a_catalog_whose_image_is_set_back_stops_the_slot() {
     let git = async {
         crate::allowed::until(sim, || image() != old).await;
         let set_back = |source: &mut serde_json::Value| source["spec"]["image"] = old.clone();
-        (sim.store().modify(&CATALOGSOURCES, at, "harbour-operators", set_back)).unwrap();
+        sim.store().modify(&CATALOGSOURCES, at, "harbour-operators", set_back).unwrap();
     };
     tokio::join!(trial.start(&super::GATES), git);
     let question = trial.cluster.gate_text("retry-operators-hop-1");

@@ -176,7 +176,7 @@ async fn pool_that_renders_differently_moves_no_node_and_is_reverted() {
         pool["spec"]["machineConfigSelector"] = json!({"matchExpressions": [roles]});
     };
     let store = cluster.sim.store();
-    (store.modify(&MACHINECONFIGPOOLS, None, "worker", widen)).unwrap();
+    store.modify(&MACHINECONFIGPOOLS, None, "worker", widen).unwrap();
     tokio::time::sleep(std::time::Duration::from_hours(12)).await;
     cluster.run(&json!({"spec": three_waves()}), &[]).await;
     let error = cluster.assert_failed();

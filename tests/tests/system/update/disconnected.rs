@@ -155,7 +155,7 @@ async fn each_repository_of_a_payload_needs_a_rule() {
         rules.retain(|rule| !rule["source"].to_string().contains("v5.0"));
     };
     let store = cluster.sim.store();
-    (store.modify(&IMAGEDIGESTMIRRORSETS, None, "idms-release-0", drop_rule)).unwrap();
+    store.modify(&IMAGEDIGESTMIRRORSETS, None, "idms-release-0", drop_rule).unwrap();
     let lacks = "no mirror rule covers quay.io/openshift-release-dev/ocp-v5.0-art-dev";
     assert_says(&check(&cluster, &input, "mirror").await, CheckVerdict::Block, lacks);
 }
@@ -274,7 +274,7 @@ async fn what_has_another_digest_is_refused() {
     let host = MIRROR.split(':').next().unwrap();
     let honest = service.outside().server(host).unwrap();
     for part in ["/manifests/", "/blobs/"] {
-        (service.outside()).serve(host, Arc::new(Altering(honest.clone(), part)));
+        service.outside().serve(host, Arc::new(Altering(honest.clone(), part)));
         let why = refusal(&cluster, &input).await;
         assert!(why.contains("is damaged: it has another digest"), "{why}");
     }
@@ -317,7 +317,7 @@ async fn a_busy_mirror_is_asked_again_after_a_pause() {
 async fn a_release_must_have_the_architecture_of_the_cluster() {
     let (cluster, input) = usual();
     let to_arm = |node: &mut Value| node["status"]["nodeInfo"]["architecture"] = json!("arm64");
-    (cluster.sim.store().modify(&NODES, None, "worker-1", to_arm)).unwrap();
+    cluster.sim.store().modify(&NODES, None, "worker-1", to_arm).unwrap();
     let why = refusal(&cluster, &input).await;
     assert!(why.contains("for amd64, but the cluster is multi"), "{why}");
 
@@ -328,7 +328,7 @@ async fn a_release_must_have_the_architecture_of_the_cluster() {
         it["status"] = serde_json::from_str(&said).unwrap();
     };
     let store = cluster.sim.store();
-    (store.modify(&CLUSTERVERSIONS, None, "version", to_single)).unwrap();
+    store.modify(&CLUSTERVERSIONS, None, "version", to_single).unwrap();
     let why = refusal(&cluster, &input).await;
     assert!(why.contains("--accept-risk BecomesMultiArch"), "{why}");
     input["terms"] = json!({"accepted_risks": ["BecomesMultiArch"]});

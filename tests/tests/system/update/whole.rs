@@ -159,7 +159,7 @@ async fn one_command_does_it_all_over_several_nights_with_a_kill_at_every_write(
         path("hooks.yaml")
     );
     harness.options = line.split(' ').map(str::to_owned).collect();
-    (harness.options).extend(["--window", "daily 20:00-04:00 UTC"].map(str::to_owned));
+    harness.options.extend(["--window", "daily 20:00-04:00 UTC"].map(str::to_owned));
 
     let kills = Box::pin(run_with_kills(&harness)).await;
 

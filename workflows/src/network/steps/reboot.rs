@@ -126,7 +126,7 @@ impl Migration<'_> {
         if run.patched_onward(Patch::RebootAgainExpires) {
             clearance = Some(again.ready(Basis::Nothing).await?);
             let still = look(0).await?.stranded;
-            (seen.stranded).retain(|one| still.iter().any(|it| it.node == one.node));
+            seen.stranded.retain(|one| still.iter().any(|it| it.node == one.node));
             if seen.stranded.is_empty() {
                 return Ok(());
             }

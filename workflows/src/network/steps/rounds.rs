@@ -68,7 +68,7 @@ impl Migration<'_> {
 
     /// Takes over the pauses of the pools that an adoption has planned rounds for.
     pub(crate) fn adopt_workers(&self) -> WorkflowResult<()> {
-        (self.pools_in_rounds().iter()).try_for_each(|pool| adopt_pool(self.run, pool))
+        self.pools_in_rounds().iter().try_for_each(|pool| adopt_pool(self.run, pool))
     }
 
     /// Rolls one pool after another, and unpauses each once it has nothing left to roll.
@@ -205,9 +205,9 @@ impl PoolQuestions<'_> {
                 "someone else has paused the pool, with {}; perhaps its nodes must not reboot",
                 pause.by
             );
-            (migration.run).note_shown(&self.pool.name, |it| it.pause = Some(pause.clone()));
+            migration.run.note_shown(&self.pool.name, |it| it.pause = Some(pause.clone()));
             self.ask(news).await?;
-            (migration.run).take_over_pause(&self.pool.name, Some(&pause));
+            migration.run.take_over_pause(&self.pool.name, Some(&pause));
             *lock(&self.shown_pause) = Some(pause);
         }
         if migration.to.is_prepared_after_switch() {
@@ -256,7 +256,7 @@ impl PoolQuestions<'_> {
             self.pool.name
         );
         let news = [news];
-        let ask = (self.migration.run).ask_with_news(PREPARE_GATE, question, &news);
+        let ask = self.migration.run.ask_with_news(PREPARE_GATE, question, &news);
         ask.await.map(drop)
     }
 }

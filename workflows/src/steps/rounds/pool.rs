@@ -109,7 +109,7 @@ impl<'r> RollingPool<'r> {
 
     /// How much of its window the next round needs.
     pub(super) fn needs(&self) -> Duration {
-        (self.rules.needs(&self.seen)).in_run(self.run, &self.rules.took())
+        self.rules.needs(&self.seen).in_run(self.run, &self.rules.took())
     }
 
     /// Starts its next nodes.

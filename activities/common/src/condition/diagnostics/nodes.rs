@@ -61,7 +61,7 @@ impl NodeDiagnostics {
             memory.gone_since.is_none_or(|since| snapshot.now.since(since) < REMEMBERED)
         });
         let limit = self.limit();
-        let often = (self.often.iter()).filter_map(|name| snapshot.nodes.get(name));
+        let often = self.often.iter().filter_map(|name| snapshot.nodes.get(name));
         let often = often.map(AsRef::as_ref).filter(|node: &&Node| node.is_at_rest());
         let mut restless: Vec<&Node> = snapshot.restless_nodes().chain(often).collect();
         restless.sort_by_key(|node| node.name());

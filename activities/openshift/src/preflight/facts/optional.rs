@@ -221,9 +221,9 @@ async fn own_images(
         let mut config = None;
         for source in &target.source {
             let source = patiently!(cx, cluster.get::<MachineConfig>(None, &source.name))?;
-            config = (source.filter(|one| one.spec.os_image_url == image)).or(config);
+            config = source.filter(|one| one.spec.os_image_url == image).or(config);
         }
-        if (config.as_ref()).is_none_or(|one| one.annotation(GENERATED).is_none()) {
+        if config.as_ref().is_none_or(|one| one.annotation(GENERATED).is_none()) {
             found.push(OwnImage {
                 pool: pool.name().to_owned(),
                 image,

@@ -75,7 +75,7 @@ fn storage_and_a_router_without_a_pdb_forbid_a_higher_value() {
         let mut facts = cluster(None);
         add_pod(&mut facts, pod, 0, "1");
         let (namespace, app) = pod.split_once('/').unwrap();
-        (facts.budgets).extend(has_budget.then(|| of(budget(namespace, app, 1))));
+        facts.budgets.extend(has_budget.then(|| of(budget(namespace, app, 1))));
         assert_eq!(headroom(&facts).unwrap().nodes, most, "{pod}");
     }
 }

@@ -537,8 +537,7 @@ fn each_blocking_check_stops_the_first_change() {
         rows.push((row.id, false, found));
     }
     for (id, is_firm, found) in &rows {
-        let stops: Vec<_> =
-            (found.obstacles.iter()).map(|it| (it.key.clone(), it.is_firm)).collect();
+        let stops: Vec<_> = found.obstacles.iter().map(|it| (it.key.clone(), it.is_firm)).collect();
         // A silent member is a finding for each database.
         assert_eq!(stops.len(), 1 + usize::from(*id == "ovn-central"), "{found:?}");
         for (key, firm) in &stops {

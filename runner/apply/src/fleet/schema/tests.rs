@@ -36,7 +36,7 @@ fn is_valid(root: &Value, schema: &Value, value: &Value) -> bool {
                 Some(keys) if keys.is_array() => has_all(keys),
                 other => other.is_none_or(|schema| holds(schema, value)),
             }),
-            "items" => (value.as_array().into_iter().flatten()).all(|item| holds(rule, item)),
+            "items" => value.as_array().into_iter().flatten().all(|item| holds(rule, item)),
             "minItems" => value.as_array().is_none_or(|items| !items.is_empty()),
             "minimum" => number.is_none_or(|(number, least)| number >= least),
             "maximum" => number.is_none_or(|(number, most)| number <= most),

@@ -34,7 +34,7 @@ impl HostedArgs for HostedConfigArgs {
         if changes.is_empty() {
             let missing = || Failure::usage("hosted-config needs a change", next);
             let yaml = self.default_changes.ok_or_else(missing)?;
-            (changes.read(yaml)).map_err(|why| Failure::usage(why, next))?;
+            changes.read(yaml).map_err(|why| Failure::usage(why, next))?;
         }
         HostedOptions::of(&HostedConfig {
             settings,

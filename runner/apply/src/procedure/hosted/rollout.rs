@@ -64,7 +64,7 @@ impl RolloutArgs {
         let mut changes = ConfigChanges::default();
         for path in &self.changes {
             let yaml = text_file::read(path, "the changes")?;
-            (changes.read(&yaml)).map_err(|why| text_file::wrong(path, &why))?;
+            changes.read(&yaml).map_err(|why| text_file::wrong(path, &why))?;
         }
         for name in listed(&self.remove_config) {
             changes.remove(&name).map_err(|why| {

@@ -69,14 +69,16 @@ pub struct ReleaseMirrorArgs {
 
 fn image(text: &str) -> Result<Image, Failure> {
     let next = "`oc adm release info IMAGE` prints it, after \"Pull From\"";
-    (text.trim().parse()).map_err(|why: String| Failure::usage(why, next))
+    text.trim().parse().map_err(|why: String| Failure::usage(why, next))
 }
 
 impl ReleaseMirrorArgs {
     fn destination(&self) -> Result<CopyDestination, Failure> {
         let example = "--registry mirror.example.com:8443";
         match (&self.registry, &self.to_disk) {
-            (Some(registry), _) => (registry.parse().map(CopyDestination::Registry))
+            (Some(registry), _) => registry
+                .parse()
+                .map(CopyDestination::Registry)
                 .map_err(|why| Failure::usage(why, format!("write it as in: {example}"))),
             (None, Some(dir)) => Ok(CopyDestination::Disk(absolute(dir))),
             (None, None) => Err(Failure::usage(

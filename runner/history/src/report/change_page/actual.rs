@@ -128,7 +128,7 @@ impl<'a> FoldedRun<'a> {
     }
 
     fn work_in(&self, stretch: &Stretch) -> Vec<String> {
-        let hops = (self.cluster.hops.iter()).filter(|hop| stretch.has(hop.started_at));
+        let hops = self.cluster.hops.iter().filter(|hop| stretch.has(hop.started_at));
         let mut work: Vec<String> = hops
             .map(|hop| match hop.completed_at {
                 Some(_) => format!("control plane updated to {}", hop.version),

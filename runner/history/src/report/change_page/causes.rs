@@ -43,7 +43,7 @@ pub(super) fn deviations(
         let ended = night.actual.as_ref().map(|it| it.ends.plus(LONG));
         let over = ended.max(night.window.map(|it| it.ends));
         let is_own = |(at, _): &(Timestamp, String)| number == nights.len() || Some(*at) <= over;
-        let mut causes = (night.actual.as_ref()).map_or_default(|it| slow_work(plan, run, it));
+        let mut causes = night.actual.as_ref().map_or_default(|it| slow_work(plan, run, it));
         causes.extend(std::iter::from_fn(|| setbacks.next_if(is_own)).map(|(_, text)| text));
         if causes.len() > SHOWN {
             let more = causes.split_off(SHOWN - 1).len();
@@ -113,7 +113,7 @@ fn slow_work(plan: &Plan, run: &FoldedRun<'_>, stretch: &Stretch) -> Vec<String>
         if let Some(rounds) = rounds.find(|step| step.pool.as_deref() == Some(pool))
             && let Some((first, last)) = times().min().zip(times().max())
         {
-            let seen = (run.cluster.nodes.iter()).filter(|it| it.pool.as_deref() == Some(pool));
+            let seen = run.cluster.nodes.iter().filter(|it| it.pool.as_deref() == Some(pool));
             let seen: BTreeSet<&String> = seen.map(|it| &it.node).collect();
             let size = plan.nodes.get(pool).map_or(0, Vec::len).max(seen.len());
             let share = rounds.p50_seconds * nodes.len() as u64 / size as u64;

@@ -112,7 +112,7 @@ pub(super) const ON_ANY_FAILURE: [&str; 2] = [
 
 /// What a failure of this workflow leaves, and the way out. docs/reference/guarantees.md has more.
 pub(super) fn on_failure(plan: &Plan) -> Option<&'static str> {
-    let is_live = (plan.steps.iter()).any(|step| step.activity == "await-live-phase");
+    let is_live = plan.steps.iter().any(|step| step.activity == "await-live-phase");
     Some(match plan.workflow.as_str() {
         workflows::EUS_UPDATE | workflows::CLUSTER_UPDATE | workflows::CANARY_DRILL => {
             "There is no rollback. An update of the control plane can't be stopped, and may go on \

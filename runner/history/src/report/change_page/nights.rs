@@ -46,15 +46,16 @@ pub(super) fn summed_up<'a>(steps: impl Iterator<Item = (&'a str, &'a str)>) -> 
 }
 
 pub(super) fn planned_nights(plan: &Plan) -> Vec<PageNight> {
-    let has_windows = (plan.calendar.as_ref()).is_some_and(|it| !it.is_always_open());
+    let has_windows = plan.calendar.as_ref().is_some_and(|it| !it.is_always_open());
     if !has_windows || plan.placements.is_empty() {
         return at_any_time(plan).into_iter().collect();
     }
-    let windows: Vec<_> = (plan.placements)
+    let windows: Vec<_> = plan
+        .placements
         .chunk_by(|one, next| one.placement.window.ends == next.placement.window.ends)
         .collect();
     // A live migration is placed under the name of its first phase, and all its phases follow.
-    let live = (plan.steps.iter()).find(|it| it.activity == StartLiveMigration::NAME.as_str());
+    let live = plan.steps.iter().find(|it| it.activity == StartLiveMigration::NAME.as_str());
     let name = |placed: &PlacedStep| {
         let Window { begins, ends } = placed.placement.window;
         let is_in_it = |at: Timestamp| (begins..ends).contains(&at);
@@ -98,7 +99,7 @@ fn end_of_work(plan: &Plan, window: Window, next: Option<Timestamp>) -> Option<T
 }
 
 fn at_any_time(plan: &Plan) -> Option<PageNight> {
-    let steps = || (plan.steps.iter()).filter(|it| is_work(&it.activity, it.class));
+    let steps = || plan.steps.iter().filter(|it| is_work(&it.activity, it.class));
     let named = |is_named: fn(&str, Effect) -> bool| {
         let steps = steps().filter(|it| is_named(&it.activity, it.class));
         summed_up(steps.map(|it| (it.activity.as_str(), it.summary.as_str())))

@@ -49,7 +49,7 @@ pub(super) fn write_decisions(page: &mut PageWriter<'_>, records: &[Record]) {
         {
             let login = match identities.confirmed(record.seq) {
                 Some(identity) => {
-                    (identity.username.clone()).unwrap_or_else(|| "by the server".to_owned())
+                    identity.username.clone().unwrap_or_else(|| "by the server".to_owned())
                 }
                 None => "none".to_owned(),
             };

@@ -77,7 +77,7 @@ impl LastingWrites {
         let metadata = &body["metadata"];
         let name = match path.rest[..] {
             [name] => Some(name),
-            [] => (metadata["name"].as_str()).or(metadata["generateName"].as_str()),
+            [] => metadata["name"].as_str().or(metadata["generateName"].as_str()),
             // An eviction or a token leaves nothing.
             _ => None,
         };

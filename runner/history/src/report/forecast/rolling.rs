@@ -40,8 +40,7 @@ impl RollingPool {
         let opens = |step: &StepView| plays(step, StepRole::OpensRound);
         let planned_step = |pool: &PoolName| {
             let is_its = |it: &PlannedStep| it.pool.as_deref() == Some(pool.as_str());
-            (run.planned.iter())
-                .position(|it| it.is_in_rounds() && it.p50_seconds > 0 && is_its(it))
+            run.planned.iter().position(|it| it.is_in_rounds() && it.p50_seconds > 0 && is_its(it))
         };
         let mut rounds = steps.iter().enumerate().rev().filter(|(_, it)| opens(it));
         let (index, pool, step) = rounds.find_map(|(index, round)| {

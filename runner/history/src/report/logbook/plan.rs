@@ -29,7 +29,8 @@ impl Logbook {
                 Some(_) => (by.clone(), subject),
                 None => (by.clone(), format!("the plan {}", plan.digest)),
             };
-            let despite: String = (passed_freezes_in(event).iter())
+            let despite: String = passed_freezes_in(event)
+                .iter()
                 .flat_map(|freeze| [", despite freeze ", &freeze.id, " of ", &freeze.by])
                 .collect();
             return Some(format!(

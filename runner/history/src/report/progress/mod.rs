@@ -133,5 +133,5 @@ fn recorded_at(run: &RunModel) -> Timestamp {
     let steps = run.view.steps.iter();
     let activities = steps.filter(|it| matches!(it.kind, StepKind::Activity { .. }));
     let last = activities.filter_map(|it| it.ended_at).max();
-    (last.max(run.observed_at)).unwrap_or(run.view.state.started_at)
+    last.max(run.observed_at).unwrap_or(run.view.state.started_at)
 }

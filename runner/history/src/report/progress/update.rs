@@ -145,7 +145,7 @@ impl PoolCourses {
         pool.is_reached = true;
         pool.has_open_step = step.ended_at.is_none();
         (pool.nodes, pool.counts) = (nodes, (updated, under_way));
-        pool.done_at = (pool.done_at.or(step.ended_at)).filter(|_| updated == nodes);
+        pool.done_at = pool.done_at.or(step.ended_at).filter(|_| updated == nodes);
     }
 
     fn on_step(&mut self, step: &StepView, is_at_target: bool) -> Option<()> {

@@ -96,7 +96,7 @@ pub(super) fn is_announced(activity: &str) -> bool {
 
 /// A fleet's step completes also if its cluster has failed.
 pub fn has_failed_cluster(step: &StepView) -> bool {
-    let outcome = (step.output.as_ref()).and_then(|it| step_outcome(activity_of(step), it));
+    let outcome = step.output.as_ref().and_then(|it| step_outcome(activity_of(step), it));
     matches!(outcome, Some(StepOutcome::Failed(_)))
 }
 

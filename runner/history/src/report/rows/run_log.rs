@@ -65,7 +65,7 @@ fn follows_round(view: &RunView, round: &StepView) -> bool {
         step.command < round.command && !is_read && !is_watch(step)
     });
     let own = pool_before(round).map(|it| it.pool);
-    (writes.map_while(pool_before)).any(|it| Some(it.pool) == own)
+    writes.map_while(pool_before).any(|it| Some(it.pool) == own)
 }
 
 /// What stands for the question of a gate that had its approval when it opened.

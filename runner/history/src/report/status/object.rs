@@ -137,7 +137,10 @@ impl RunDetails<'_> {
             steps_done: view.steps_done(),
             progress: self.progress().object(),
             frozen: self.situation().freeze().map(stop::object),
-            note: (self.run.note.as_ref())
+            note: self
+                .run
+                .note
+                .as_ref()
                 .map(|it| json!({"text": it.text, "by": it.by, "at": format::rfc3339(it.at)})),
             worker: self.worker.filter(|_| !view.status().is_end()).map(|owner| LockOwnerObject {
                 pid: owner.pid,
@@ -145,7 +148,7 @@ impl RunDetails<'_> {
                 since: format::rfc3339(owner.since),
             }),
             obstacle: self.run.obstacle().map(str::to_owned),
-            elsewhere: (self.elsewhere).map(|it| json!({"host": it.host, "driver": it.driver})),
+            elsewhere: self.elsewhere.map(|it| json!({"host": it.host, "driver": it.driver})),
             stops: self.run.stops_at(self.now).map(stop::object).collect(),
             overtaken: overtaken::object(self.run),
             recheck: self.run.last_recheck().map(recheck::object),
@@ -164,7 +167,10 @@ impl RunDetails<'_> {
             watch: WatchStatus::object(&self.run.watch, self.watch_status().as_ref()),
             parent: fleet_of(&view.by),
             attention: Attention::of(self.run, self.now).needing(self.need()),
-            needs: (self.run.shown_needs(self.now).iter())
+            needs: self
+                .run
+                .shown_needs(self.now)
+                .iter()
                 .map(|need| need.object(self.now, view.state.last_at))
                 .collect(),
             gates_to_come: gates_to_come(self.run, self.now)

@@ -158,7 +158,7 @@ impl ClusterShape {
 
     /// Whether the cluster has an update service that scans its mirror.
     pub fn has_update_service(&self) -> bool {
-        (self.add_ons.mirror.as_ref()).is_some_and(|mirror| mirror.update_service)
+        self.add_ons.mirror.as_ref().is_some_and(|mirror| mirror.update_service)
     }
 
     /// Runs OLM with these operators and what they manage. They replace the default CSV, which no
@@ -166,7 +166,7 @@ impl ClusterShape {
     #[must_use]
     pub fn with_operators(mut self, operators: impl IntoIterator<Item = OlmOperator>) -> Self {
         self.add_ons.olm.operators.extend(operators);
-        (self.installed_operators).retain(|one| !one.name.starts_with("elasticsearch-operator."));
+        self.installed_operators.retain(|one| !one.name.starts_with("elasticsearch-operator."));
         if self.add_ons.olm.has(OlmOperator::Virtualization) {
             self.add_ons.virtual_machines = self.add_ons.virtual_machines.max(2);
         }

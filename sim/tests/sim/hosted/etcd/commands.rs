@@ -79,7 +79,7 @@ async fn a_client_needs_certificates_and_a_name_that_the_server_has() {
     ] {
         let before = admin.sim.clock().elapsed();
         assert_eq!(admin.failure("etcd-0", &line).await, timeout);
-        assert_eq!((admin.sim.clock().elapsed().saturating_sub(before)).as_secs(), 5);
+        assert_eq!(admin.sim.clock().elapsed().saturating_sub(before).as_secs(), 5);
     }
     let line = format!("etcdctl member list {CONNECT} --key=/none");
     assert_eq!(admin.failure("etcd-0", &line).await.0, 128);

@@ -69,7 +69,7 @@ impl<'a> FormDraft<'a> {
             "[...document.querySelectorAll('form[data-kind={kind}]')]
                 .find((it) => (it.closest('li, article') ?? it).textContent.includes('{near}'))"
         );
-        let option = (place.choice).map(|it| format!("querySelector('[data-name=\"{it}\"]')"));
+        let option = place.choice.map(|it| format!("querySelector('[data-name=\"{it}\"]')"));
         let (wanted, choose) =
             option.map_or_default(|it| (format!("?.{it}"), format!("form.{it}.selected = true;")));
         browser.await_true(&format!("{found}{wanted}"));
@@ -108,7 +108,7 @@ impl<'a> FormDraft<'a> {
     }
 
     pub(super) fn script(&self, body: &str) -> Value {
-        (self.browser).script(&format!("const form = {}; {body}", self.form))
+        self.browser.script(&format!("const form = {}; {body}", self.form))
     }
 
     /// Its entries, whether it is in view, and whether it is marked as out of date.
@@ -154,7 +154,7 @@ impl<'a> FormDraft<'a> {
              else button.click()",
             self.button
         ));
-        (self.browser).await_true("typeof sending == 'undefined' || !sending");
+        self.browser.await_true("typeof sending == 'undefined' || !sending");
         let answer = self.complete(&answer.replace("DRAFT", &self.text));
         if LEADING.contains(&self.kind) {
             self.browser.await_text(&answer);

@@ -92,14 +92,14 @@ impl<'a> FormStage<'a> {
     }
 
     pub(super) fn log_in(&self) {
-        (self.browser).open(&(self.served().login_url() + "&name=ana"));
-        (self.browser).await_true("document.title.includes('Tonight')");
+        self.browser.open(&(self.served().login_url() + "&name=ana"));
+        self.browser.await_true("document.title.includes('Tonight')");
         let origin = self.browser.script("return location.origin");
         self.origin.replace(origin.as_str().unwrap().to_owned());
     }
 
     pub(super) fn forget_login(&self) {
-        (self.browser).devtools("Network.clearBrowserCookies", &json!({}));
+        self.browser.devtools("Network.clearBrowserCookies", &json!({}));
     }
 
     pub(super) fn begin_round(&self) {

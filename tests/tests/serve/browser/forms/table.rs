@@ -467,7 +467,8 @@ pub(super) const ROWS: &[FormRow] = &[
             then: |it| it.left(&[("RUN", "sim-4")]),
         },
         colleague_first: FormRound {
-            place: (FLEET.choosing("sim-4"))
+            place: FLEET
+                .choosing("sim-4")
                 .after(|it| it.colleague("retry RUN sim-4 --reason mine")),
             meanwhile: |it| it.colleague("skip RUN sim-4 --reason mine"),
             outcome: Refused("sim-4 has changed since it was shown, and is skipped now (by bo@"),
@@ -483,8 +484,7 @@ pub(super) const ROWS: &[FormRow] = &[
             then: |it| it.left(&[("RUN", "sim-4")]),
         },
         colleague_first: FormRound {
-            place: (FLEET.choosing("sim-4"))
-                .after(|it| it.colleague("skip RUN sim-4 --reason mine")),
+            place: FLEET.choosing("sim-4").after(|it| it.colleague("skip RUN sim-4 --reason mine")),
             meanwhile: |it| it.colleague("retry RUN sim-4 --reason mine"),
             outcome: Refused("sim-4 has changed"),
             then: nothing,

@@ -46,7 +46,7 @@ fn delete_claim(cluster: &TestCluster, member: &str) {
     let store = cluster.sim.store();
     let name = format!("data-{member}");
     let any = Preconditions::default();
-    (store.delete(&PERSISTENTVOLUMECLAIMS, Some(PLANE), &name, &any)).unwrap();
+    store.delete(&PERSISTENTVOLUMECLAIMS, Some(PLANE), &name, &any).unwrap();
 }
 
 #[tokio::test(start_paused = true)]

@@ -98,7 +98,7 @@ async fn a_pod_that_holds_up_the_control_plane_is_named_with_its_event() {
         store.create(&EVENTS, event).unwrap();
     };
     let input = input("shop", PATCH);
-    (trial.start_until(&input, &[], "component kube-apiserver has ", add_pod)).await;
+    trial.start_until(&input, &[], "component kube-apiserver has ", add_pod).await;
     assert_has(
         &trial.said(),
         &["slow: pod kube-apiserver-stuck is in ErrImagePull", "Failed: manifest unknown"],

@@ -183,7 +183,7 @@ async fn a_pool_whose_request_is_withdrawn_is_paused_again() {
     let scale_operator = |replicas: u32| {
         let deployments = &windlass_sim::store::resources::DEPLOYMENTS;
         let scale = |operator: &mut Value| operator["spec"]["replicas"] = json!(replicas);
-        (store.modify(deployments, Some("hypershift"), "operator", scale)).unwrap();
+        store.modify(deployments, Some("hypershift"), "operator", scale).unwrap();
     };
     scale_operator(0);
     trial.cluster.approve("pool-shop-b").await.unwrap();

@@ -113,14 +113,14 @@ fn node(sim: &Sim, name: &str) -> Value {
 
 fn annotate(sim: &Sim, name: &str, key: &str, value: &str) {
     let set = |node: &mut Value| node["metadata"]["annotations"][key] = json!(value);
-    (sim.store().modify(&NODES, None, name, set)).expect("the node exists");
+    sim.store().modify(&NODES, None, name, set).expect("the node exists");
 }
 
 /// What a person does at the gate.
 async fn run_by_hand(sim: &Sim, node: &str) {
     let runs = sim.rhel().runs().len();
     annotate(sim, node, PLAYBOOK, "run");
-    while (sim.rhel().runs().get(runs)).is_none_or(|run| run.exit.is_none()) {
+    while sim.rhel().runs().get(runs).is_none_or(|run| run.exit.is_none()) {
         sim.clock().sleep(Duration::from_secs(30)).await;
     }
 }
@@ -361,7 +361,7 @@ async fn the_next_run_brings_back_a_node_that_was_left_down() {
     for settings in [json!({}), in_rounds] {
         let input = eus(settings);
         let cluster = cluster(3, true);
-        (cluster.sim.rhel()).fail_next("worker-0", PlaybookFault::Packages);
+        cluster.sim.rhel().fail_next("worker-0", PlaybookFault::Packages);
         start(&cluster, &input).await;
         let error = reject(&cluster, "retry-playbook-worker-0").await;
         assert!(error.contains(", down)"), "{error}");

@@ -50,7 +50,7 @@ async fn harness() -> CliHarness {
     let mut harness = CliHarness::of(shape(2, false).with_version("4.18.5"), clock).await;
     let store = harness.sim().store();
     let age = |node: &mut Value| node["status"]["nodeInfo"]["kubeletVersion"] = json!("v1.29.6");
-    (store.modify(&NODES, None, "worker-0", age)).expect("the node exists");
+    store.modify(&NODES, None, "worker-0", age).expect("the node exists");
     let version = store.get(&CLUSTERVERSIONS, None, "version");
     let id = version.expect("a version")["spec"]["clusterID"].to_string();
     for (name, script) in [

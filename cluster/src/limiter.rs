@@ -1,8 +1,8 @@
 //! API rate limiting: a token bucket on the cluster's clock.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use windlass_engine::{Clock, Timestamp};
 
 /// Five calls a second, which is client-go's default rate.
@@ -33,7 +33,7 @@ impl Limiter {
 
     /// Takes a token, and returns the wait for it.
     fn reserve(&self, now: Timestamp) -> Duration {
-        let mut bucket = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut bucket = self.0.lock();
         let refilled = now.since(bucket.last_call);
         bucket.last_call = now;
         bucket.full_after = bucket.full_after.saturating_sub(refilled) + INTERVAL;

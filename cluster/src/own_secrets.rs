@@ -2,8 +2,8 @@
 //! none can print any into a journal.
 
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::process::Command;
 use windlass_engine::secrets::{remember, remember_for_output};
 use windlass_input::limits::LOGIN;
@@ -70,7 +70,7 @@ fn may_be_secret(name: &str, value: &str) -> bool {
 
 /// Keeps one more variable from programs.
 pub fn add_variable(name: &str) {
-    let mut names = CONFIGURED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut names = CONFIGURED.lock();
     if !names.iter().any(|known| known == name) {
         names.push(name.to_owned());
     }
@@ -79,7 +79,7 @@ pub fn add_variable(name: &str) {
 /// Every program that windlass starts is made here.
 pub fn command(program: impl AsRef<std::ffi::OsStr>) -> Command {
     let mut command = Command::new(program);
-    let configured = CONFIGURED.lock().unwrap_or_else(PoisonError::into_inner);
+    let configured = CONFIGURED.lock();
     let logins = logins_with_password().into_iter().map(|(name, _)| name);
     for name in PASSWORDS.into_iter().chain(logins) {
         command.env_remove(name);

@@ -1,6 +1,6 @@
 //! Tells a front end which call is under way.
 
-use std::sync::{PoisonError, RwLock};
+use parking_lot::RwLock;
 
 use crate::error::{ApiCall, CallError};
 
@@ -24,11 +24,11 @@ pub(crate) struct CallListener(RwLock<Option<Callback>>);
 
 impl CallListener {
     pub(crate) fn replace(&self, callback: Callback) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Some(callback);
+        *self.0.write() = Some(callback);
     }
 
     pub(crate) fn notify(&self, call: &ApiCall, event: CallEvent<'_>) {
-        if let Some(callback) = &*self.0.read().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(callback) = &*self.0.read() {
             callback(call, event);
         }
     }

@@ -4,12 +4,13 @@
 //! never gets a remembered answer.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Uri, header};
 use kube::core::Status;
+use parking_lot::Mutex;
 use windlass_engine::{Clock, Timestamp};
 
 use crate::error::{ApiCall, CallError, CallFailure};
@@ -53,7 +54,7 @@ pub fn read_once<F: Future>(work: F) -> impl Future<Output = F::Output> {
 /// `None` outside of [`read_once`].
 fn with_answers<T>(access: impl FnOnce(&mut Answers) -> T) -> Option<T> {
     let all = ANSWERS.try_with(Arc::clone).ok()?;
-    let mut answers = all.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut answers = all.lock();
     Some(access(&mut answers))
 }
 

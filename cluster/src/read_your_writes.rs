@@ -2,9 +2,9 @@
 //! evaluated.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 
 use kube::core::ObjectMeta;
+use parking_lot::Mutex;
 
 use crate::snapshot::{Objects, Snapshot};
 use crate::views::{ClusterVersion, MachineConfigPool, View};
@@ -38,7 +38,7 @@ impl ReadYourWrites {
         {
             return;
         }
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.lock();
         let key = (plural.to_owned(), metadata.name.clone().unwrap_or_default());
         let now = ObjectGeneration::of(metadata);
         match seen.get_mut(&key) {
@@ -55,7 +55,7 @@ impl ReadYourWrites {
     }
 
     fn covers<K: View>(&self, objects: &Objects<K>) -> bool {
-        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let seen = self.seen.lock();
         let kind = K::plural(&());
         objects.values().all(|object| {
             let known = seen.get(&(kind.clone().into_owned(), object.name().to_owned()));

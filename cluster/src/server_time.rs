@@ -1,9 +1,9 @@
 //! Tracks the cluster's clock, so its timestamps are compared with its own time.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use chrono::DateTime;
+use parking_lot::Mutex;
 use windlass_engine::Timestamp;
 
 /// `Date` headers have one-second resolution; smaller offsets than this are ignored.
@@ -32,26 +32,26 @@ impl ServerTime {
         let ahead = date.timestamp_micros().saturating_sub(local.as_micros());
         // A simulated cluster's fast clock is ours too, and outruns any date that is on its way.
         let is_outrun = speed > 1.0 && ahead < 0;
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.lock();
         seen.last_date = Some((Timestamp::from_micros(date.timestamp_micros()), local));
         seen.ahead_micros = if is_outrun || ahead.abs() < RESOLUTION_MICROS { 0 } else { ahead };
     }
 
     /// Converts local time to cluster time.
     pub(crate) fn at(&self, local: Timestamp) -> Timestamp {
-        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let seen = self.seen.lock();
         Timestamp::from_micros(local.as_micros().saturating_add(seen.ahead_micros))
     }
 
     /// The last `Date` header, and our time when it arrived.
     pub(crate) fn last_date(&self) -> Option<(Timestamp, Timestamp)> {
-        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let seen = self.seen.lock();
         seen.last_date
     }
 
     /// The difference between the two clocks.
     pub(crate) fn skew(&self) -> Duration {
-        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let seen = self.seen.lock();
         Duration::from_micros(seen.ahead_micros.unsigned_abs())
     }
 }

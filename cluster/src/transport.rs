@@ -2,13 +2,14 @@
 //! watches.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, Request, header};
 use kube::Client;
 use kube::core::params::{GetParams, Patch, PatchParams};
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use windlass_engine::{Clock, Timestamp};
 
@@ -165,11 +166,11 @@ impl ApiTransport {
     }
 
     pub(crate) fn login_ended(&self) -> Option<LoginEnded> {
-        self.login_ended.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.login_ended.lock().clone()
     }
 
     pub(crate) fn note_login(&self, ended: bool) {
-        let mut state = self.login_ended.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.login_ended.lock();
         match (ended, state.is_some()) {
             (true, false) => {
                 *state = Some(LoginEnded { since: self.clock.now(), note: None });
@@ -180,14 +181,14 @@ impl ApiTransport {
     }
 
     pub(crate) fn note_renewal(&self, note: String) {
-        if let Some(state) = &mut *self.login_ended.lock().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(state) = &mut *self.login_ended.lock() {
             state.note = Some(note);
         }
     }
 
     /// Fences all subsequent writes.
     pub(crate) fn guard(&self, fence: Arc<Fence>) {
-        *self.fence.write().unwrap_or_else(PoisonError::into_inner) = Some(fence);
+        *self.fence.write() = Some(fence);
     }
 
     /// Waits for the rate limiter.
@@ -317,7 +318,7 @@ impl ApiTransport {
         client: &Client,
         call: &ApiCall,
     ) -> Result<Option<WritePermit>, CallError> {
-        let fence = self.fence.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let fence = self.fence.read().clone();
         let Some(fence) = fence else { return Ok(None) };
         let read_lease = || {
             get_unfenced::<Lease>(self, Some(client.clone()), Some(lease::NAMESPACE), lease::NAME)

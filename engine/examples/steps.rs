@@ -7,10 +7,11 @@
 use std::error::Error;
 use std::io::Write;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::{DiskJournal, Journal as _, JournalOptions};
@@ -59,10 +60,11 @@ impl Activity for NoOp {
         }
         bodies.count.fetch_add(1, Ordering::Relaxed);
         let now = Instant::now();
-        if let (Ok(mut last), Ok(mut gaps)) = (bodies.last.lock(), bodies.gaps_us.lock())
-            && let Some(before) = last.replace(now)
-        {
-            gaps.push(u32::try_from((now - before).as_micros()).unwrap_or(u32::MAX));
+        if let Some(before) = bodies.last.lock().replace(now) {
+            bodies
+                .gaps_us
+                .lock()
+                .push(u32::try_from((now - before).as_micros()).unwrap_or(u32::MAX));
         }
         Ok(Padded { i: format!("{:08}", self.index), p: "x".repeat(PADDING) })
     }
@@ -190,7 +192,7 @@ async fn resume(dir: &Path) -> Result<(), Box<dyn Error>> {
 }
 
 fn result(bodies: &Bodies, steps: u64, secs: f64, t0: f64, t1: f64) {
-    let mut gaps = bodies.gaps_us.lock().map_or_default(|mut g| std::mem::take(&mut *g));
+    let mut gaps = std::mem::take(&mut *bodies.gaps_us.lock());
     gaps.sort_unstable();
     let at =
         |share: usize| gaps.get(gaps.len().saturating_sub(1) * share / 100).copied().unwrap_or(0);

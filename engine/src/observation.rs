@@ -6,8 +6,9 @@
 use std::any::{Any, TypeId};
 use std::collections::HashMap;
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -100,7 +101,7 @@ impl Observer {
     /// Lends the run's value of type `T`, in which to remember what is already recorded. All steps
     /// share it. It is new whenever a worker loads the run. Calls must not be nested.
     pub fn with_memory<T: Default + Send + 'static, R>(&self, work: impl FnOnce(&mut T) -> R) -> R {
-        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut memory = self.memory.lock();
         let value = memory.entry(TypeId::of::<T>()).or_insert_with(|| Box::new(T::default()));
         work(value.downcast_mut().expect("it is stored under its type"))
     }

@@ -6,9 +6,10 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, Once};
+use std::sync::{Arc, Once};
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use windlass_activities::openshift::recheck::RecheckTurns;
 use windlass_cluster::Connection;
 use windlass_cluster::lease::HeldLeases;

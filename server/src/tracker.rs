@@ -11,10 +11,11 @@ mod scope;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Deref;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 use tokio::sync::{Notify, broadcast, mpsc, oneshot};
 use tokio::time::MissedTickBehavior;
@@ -647,7 +648,7 @@ impl Tracker {
 
     fn lock(&self) -> MutexGuard<'_, TrackedRuns> {
         // Only `follow` writes, and its panic ends the server.
-        self.runs.lock().unwrap_or_else(PoisonError::into_inner)
+        self.runs.lock()
     }
 }
 

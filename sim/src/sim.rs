@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
@@ -343,7 +344,7 @@ impl Sim {
 
     /// The events recorded so far.
     pub fn ledger(&self) -> Ledger {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.ledger.lock().clone()
     }
 
     /// Every disruption so far, in order, with those of the hosted clusters and of the second
@@ -383,7 +384,7 @@ impl Sim {
 
     /// The document that the update service sends for a channel.
     pub fn update_document(&self, channel: &str) -> Value {
-        self.graph.lock().unwrap_or_else(PoisonError::into_inner).document(channel)
+        self.graph.lock().document(channel)
     }
 
     /// Requires this bearer token for the monitoring API under `/prometheus`, which is otherwise
@@ -526,7 +527,7 @@ fn document(
     channel: &str,
     architecture: &str,
 ) -> Value {
-    let graph = graph.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let graph = graph.lock().clone();
     let graph = graph.for_payload(architecture == "multi");
     match mirror {
         Some(mirror) => mirror.local_graph(&graph).document(channel),

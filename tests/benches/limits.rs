@@ -2,11 +2,12 @@
 //! request, on simulated time: `cargo test --workspace --bench limits -- --bench [WORKFLOW] [NODES]`.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use chrono::{DateTime, Utc};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tower::ServiceExt as _;
 use windlass_cluster::{PlainHttp, Settings};
@@ -40,7 +41,7 @@ struct OpenRequest(Arc<Mutex<Traffic>>);
 
 impl OpenRequest {
     fn new(shared: Arc<Mutex<Traffic>>) -> Self {
-        let mut traffic = shared.lock().expect("no panic");
+        let mut traffic = shared.lock();
         traffic.requests += 1;
         traffic.open += 1;
         traffic.most_open = traffic.most_open.max(traffic.open);
@@ -49,7 +50,7 @@ impl OpenRequest {
     }
 
     fn note_renewal(&self, now: DateTime<Utc>) {
-        let mut traffic = self.0.lock().expect("no panic");
+        let mut traffic = self.0.lock();
         let unrenewed = now - traffic.renewed_at.replace(now).unwrap_or(now);
         traffic.longest_unrenewed = traffic.longest_unrenewed.max(unrenewed.num_seconds());
     }
@@ -57,7 +58,7 @@ impl OpenRequest {
 
 impl Drop for OpenRequest {
     fn drop(&mut self) {
-        self.0.lock().expect("no panic").open -= 1;
+        self.0.lock().open -= 1;
     }
 }
 
@@ -144,7 +145,7 @@ async fn measure(workflow: &'static str, nodes: usize) -> Result<()> {
 
     let failures =
         failed_attempts(&runner.view()?.records_of(run.run).collect::<Result<Vec<_>, _>>()?);
-    let traffic = traffic.lock().expect("no panic");
+    let traffic = traffic.lock();
     println!("{workflow} on {nodes} nodes");
     println!("  {} requests, at most {} at once", traffic.requests, traffic.most_open);
     println!("  lease unrenewed for at most {} s while the API was up", traffic.longest_unrenewed);

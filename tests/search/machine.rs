@@ -5,10 +5,11 @@ use std::future::Future;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::TimeDelta;
+use parking_lot::Mutex;
 use serde_json::json;
 use tokio::sync::watch;
 use windlass_cluster::{Connection, Settings};
@@ -76,12 +77,12 @@ impl Machine {
     /// `oc login` to the first cluster. It lasts for a day.
     pub(super) fn log_in(&self) {
         let token = self.sims[0].service().log_in(TimeDelta::days(1));
-        *self.token.lock().unwrap() = Some(token);
+        *self.token.lock() = Some(token);
         self.write_kubeconfig();
     }
 
     pub(super) fn token(&self) -> Option<String> {
-        self.token.lock().unwrap().clone()
+        self.token.lock().clone()
     }
 
     pub(super) fn config(&self) -> PathBuf {

@@ -120,7 +120,7 @@ impl Pager {
         for model in self.runs.values() {
             for (event, text) in poll(&mut self.notifier, model, now) {
                 let line = format!("{}: {text}", event.as_str());
-                self.machine.notifications.lock().unwrap().push((now, line));
+                self.machine.notifications.lock().push((now, line));
             }
         }
     }

@@ -3,8 +3,8 @@
 use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -13,6 +13,7 @@ use http::header::AUTHORIZATION;
 use http::{Method, Request, Response};
 use http_body_util::BodyExt as _;
 use kube::client::Body;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::AbortHandle;
@@ -88,7 +89,7 @@ impl Process {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, ProcessState> {
-        self.state.lock().unwrap()
+        self.state.lock()
     }
 
     pub(super) fn is_alive(&self) -> bool {

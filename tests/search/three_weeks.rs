@@ -210,7 +210,7 @@ impl Team {
         let mut sent = Vec::new();
         for laptop in [Laptop::Ana, Laptop::Ben] {
             let machine = self.scene.machine(laptop);
-            let all = machine.notifications.lock().unwrap().clone();
+            let all = machine.notifications.lock().clone();
             for (at, text) in all {
                 sent.push((at.to_datetime(), format!("{} ! {}", machine.name, in_utc(&text))));
             }

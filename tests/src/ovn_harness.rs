@@ -1,10 +1,11 @@
 //! A simulated Kube-OVN cluster for testing single activities outside a run.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use chrono::{TimeZone as _, Utc};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use windlass_activities::card::ClusterActivity;
@@ -105,7 +106,7 @@ impl OvnHarness {
         let attempt = Attempt { run, command: CommandId(step), number: 1 };
         let progress_log = self.progress_log.clone();
         let note = move |text: String| {
-            progress_log.lock().unwrap_or_else(PoisonError::into_inner).push(text);
+            progress_log.lock().push(text);
         };
         activity
             .clone()
@@ -175,7 +176,7 @@ impl OvnHarness {
 
     /// Progress messages so far.
     pub fn progress_log(&self) -> Vec<String> {
-        self.progress_log.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.progress_log.lock().clone()
     }
 
     /// The mutating requests and their bodies, excluding read-only commands.

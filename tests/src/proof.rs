@@ -16,12 +16,13 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use changes::Clusters;
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
+use parking_lot::Mutex;
 use serde_json::Value;
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, CommandId, Event};
@@ -253,8 +254,7 @@ impl Proof {
             );
             (self.hooks.after)(&cluster).await;
             let writes = cluster.effects().len();
-            let (activities, first) =
-                attempts.seen.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let (activities, first) = attempts.seen.lock().clone();
             let (append, attempt) =
                 first.expect("the activity that disturbances begin with is in the run");
             let appends = append..cluster.journal.appends();
@@ -267,7 +267,7 @@ impl Proof {
             let pauses = cluster.history().into_iter().any(
                 |it| matches!(it.event, Event::ChangeHeld { key, .. } if key.contains("pause")),
             );
-            let steps = attempts.appends.lock().expect("no panic");
+            let steps = attempts.appends.lock();
             Baseline {
                 effects: self.effects(&cluster),
                 writes,
@@ -461,7 +461,7 @@ type FirstCase = (u64, usize);
 
 impl AttemptHook for Attempts {
     fn before(&self, info: &AttemptInfo) -> Before {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.lock();
         let (activities, first) = &mut *seen;
         match self.since {
             None => *first = Some((0, 0)),
@@ -471,7 +471,7 @@ impl AttemptHook for Attempts {
             Some(_) => {}
         }
         activities.push(info.activity.clone());
-        let mut appends = self.appends.lock().expect("no panic");
+        let mut appends = self.appends.lock();
         appends.entry(info.attempt.command).or_insert(self.journal.appends());
         self.observer.note(info);
         Before::Proceed

@@ -6,10 +6,11 @@ mod quorum;
 mod together;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use windlass_activities::ovn_central::{RaftStatus, ServerRef};
 use windlass_engine::control::Action;
@@ -375,17 +376,14 @@ impl RealOvnHarness {
     }
 
     fn written(&self) -> BTreeSet<(Database, String)> {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.written.lock().clone()
     }
 
     /// Writes a name through a node. Records it and returns true if acknowledged.
     pub async fn write(&self, node: &str, database: Database, name: &str) -> bool {
         let done = write(self.kube_ovn(), node, database, name).await;
         if done {
-            self.written
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .insert((database, name.to_owned()));
+            self.written.lock().insert((database, name.to_owned()));
         }
         done
     }

@@ -2,9 +2,10 @@
 //! every test of a retry, a cancel, a revert or an adoption also tests its permissions.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use http::{Method, Request, Response, Uri};
+use parking_lot::Mutex;
 use serde_json::Value;
 use tower::util::{MapRequest, MapResponse};
 use windlass_activities::drain::PodDeletion;
@@ -56,16 +57,14 @@ impl Accesses {
                 // The lease's namespace comes with the roles.
                 access.has_namespace = namespace == windlass_cluster::lease::NAMESPACE
                     || store.get(&NAMESPACES, None, namespace).is_some();
-                all.lock().unwrap_or_else(PoisonError::into_inner).insert(access);
+                all.lock().insert(access);
             }
             request
         };
         let all = Arc::clone(&self.0);
         let record_admission = move |response: Response<ResponseBody>| {
             if let Some(needed) = response.extensions().get::<Vec<AuditedAccess>>() {
-                all.lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .extend(needed.iter().map(Access::for_owners));
+                all.lock().extend(needed.iter().map(Access::for_owners));
             }
             response
         };
@@ -77,7 +76,7 @@ impl Accesses {
         let Some(granted) = granted(sim, workflow, input) else {
             return;
         };
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.0.lock();
         // A cloud does not see a reboot from inside. The run also asks the daemon, and does without
         // its answer if it lacks the role for hosts.
         let input = input.to_value();

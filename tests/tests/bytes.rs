@@ -3,8 +3,9 @@
 //! The invariants are in `tests/src/readers/`. `tests/fuzz/` is coverage-guided; these tests use random
 //! inputs.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use peak_alloc::PeakAlloc;
 use windlass_cluster::Cluster;
 use windlass_engine::view::RunView;
@@ -22,7 +23,7 @@ static TURN: Mutex<()> = Mutex::new(());
 /// accepted.
 #[test]
 fn a_log_of_any_bytes() {
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn = TURN.lock();
     let storm = FuzzBudget { cases: 800, most_bytes: 1 << 17 };
     fuzz_reader("log", storm, &log::seeds(), log::verify_unmodified);
     fuzz_reader("log with recomputed checksums", storm, &log::seeds()[..1], |bytes| {
@@ -35,7 +36,7 @@ fn a_log_of_any_bytes() {
 /// Catches: `in_advance` is never written.
 #[test]
 fn an_event_of_any_bytes() {
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn = TURN.lock();
     fuzz_reader(
         "event",
         FuzzBudget { cases: 3_000, most_bytes: 1 << 16 },
@@ -48,7 +49,7 @@ fn an_event_of_any_bytes() {
 /// message. Catches: the fold assumes that every end event has a start.
 #[test]
 fn a_history_of_any_events() {
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn = TURN.lock();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
@@ -99,7 +100,7 @@ fn a_history_of_any_events() {
 /// Catches: neither links nor signature are checked.
 #[test]
 fn an_export_of_any_bytes() {
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn = TURN.lock();
     fuzz_reader(
         "export",
         FuzzBudget { cases: 1_000, most_bytes: 1 << 18 },
@@ -110,7 +111,7 @@ fn an_export_of_any_bytes() {
 
 #[test]
 fn a_plan_file_of_any_bytes() {
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn = TURN.lock();
     fuzz_reader(
         "plan file",
         FuzzBudget { cases: 1_000, most_bytes: 1 << 16 },
@@ -122,7 +123,7 @@ fn a_plan_file_of_any_bytes() {
 /// Catches: aliases are allowed, so seven lines expand to two million entries.
 #[test]
 fn a_cluster_snapshot_of_any_bytes() {
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn = TURN.lock();
     let storm = FuzzBudget { cases: 150, most_bytes: 1 << 20 };
     fuzz_reader("cluster snapshot", storm, &cluster::snapshots(), cluster::verify_snapshot);
 }
@@ -130,7 +131,7 @@ fn a_cluster_snapshot_of_any_bytes() {
 /// Catches: an unknown line is assumed valid; rejected text is truncated before it is escaped.
 #[test]
 fn a_raft_status_of_any_bytes() {
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn = TURN.lock();
     let storm = FuzzBudget { cases: 6_000, most_bytes: 1 << 17 };
     fuzz_reader("raft status", storm, &cluster::raft_statuses(), cluster::verify_raft_status);
 }

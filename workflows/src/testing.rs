@@ -10,9 +10,10 @@
 //! moved, and how the run has ended. A cue names a gate as `ask`.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use windlass_activities::card::minutes;
@@ -195,17 +196,17 @@ struct SceneClock(Arc<Mutex<TokioClock>>);
 impl SceneClock {
     fn set_back(&self, by: Duration) {
         let earlier = self.now().to_datetime() - by;
-        *self.0.lock().unwrap() = TokioClock::starting_at(earlier.into());
+        *self.0.lock() = TokioClock::starting_at(earlier.into());
     }
 }
 
 impl Clock for SceneClock {
     fn now(&self) -> Timestamp {
-        self.0.lock().unwrap().now()
+        self.0.lock().now()
     }
 
     fn sleep_until(&self, at: Timestamp) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        let clock = self.0.lock().unwrap().clone();
+        let clock = self.0.lock().clone();
         Box::pin(async move { clock.sleep_until(at).await })
     }
 }
@@ -239,7 +240,7 @@ struct State {
 
 impl Scene {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap()
+        self.state.lock()
     }
 
     fn in_minutes(&self, count: u64) -> Timestamp {

@@ -171,8 +171,8 @@ fn is_outage(error: &ActivityError) -> bool {
 #[cfg(test)]
 mod tests {
     use std::future::{Ready, ready};
-    use std::sync::Mutex;
 
+    use parking_lot::Mutex;
     use windlass_cluster::testing::{FakeApiServer, attempt};
 
     use super::*;
@@ -182,7 +182,7 @@ mod tests {
     /// Gives the answers in turn, and panics if it is asked once more.
     fn script<T, const N: usize>(answers: [T; N]) -> impl Fn() -> Ready<T> {
         let answers = Mutex::new(answers.into_iter());
-        move || ready(answers.lock().unwrap().next().unwrap())
+        move || ready(answers.lock().next().unwrap())
     }
 
     fn not_yet(number: u32) -> Look<u32> {
@@ -207,7 +207,7 @@ mod tests {
             let began = cx.now();
             let looks = script([1, 2, 3].map(not_yet).map(Ok));
             assert_eq!(until(&cx, PAUSE, limit, looks).await, Ok(3), "{limit:?}");
-            assert_eq!(*progress.lock().unwrap(), ["look 1", "look 2"]);
+            assert_eq!(*progress.lock(), ["look 1", "look 2"]);
             assert_eq!(cx.now().since(began).as_secs(), 20);
         }
     }
@@ -218,7 +218,7 @@ mod tests {
         let (cx, progress) = attempt(&server.cluster().await);
         let looks = script([Ok(Look::Silent { at_limit: Ok(1) }), Ok(Look::Done(2))]);
         assert_eq!(until(&cx, PAUSE, Limit::After(PAUSE / 2), looks).await, Ok(2));
-        assert!(progress.lock().unwrap().is_empty());
+        assert!(progress.lock().is_empty());
     }
 
     #[tokio::test(start_paused = true)]
@@ -235,7 +235,7 @@ mod tests {
         let (cx, progress) = attempt(&server.cluster().await);
         let obstacles = script([Ok(Some("busy".to_owned())), Ok(None)]);
         assert_eq!(until_clear(&cx, PAUSE, obstacles).await, Ok(()));
-        assert_eq!(*progress.lock().unwrap(), ["busy"]);
+        assert_eq!(*progress.lock(), ["busy"]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -334,7 +334,7 @@ mod tests {
         assert!(drained.is_blocked && cx.now() < at(5), "{}", cx.now());
         assert!(drained.left[0].starts_with("node worker-0 has been silent since 2026-03-01"));
         assert!(drained.left[0].ends_with("`oc delete node worker-0`"));
-        assert_eq!(*progress.lock().unwrap(), drained.left);
+        assert_eq!(*progress.lock(), drained.left);
         assert_eq!(server.writes(), [""; 0]);
     }
 }

@@ -1,10 +1,10 @@
 //! A session with one vCenter: calls, faults and properties.
 
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use futures::future::BoxFuture;
 use http::{Request, header};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::json;
 use windlass_cluster::outside::{Service, ServiceResponse, ServiceTrust};
 use windlass_cluster::{CallError, CallFailure, Cluster};
@@ -99,7 +99,7 @@ impl<'a> Session<'a> {
     }
 
     fn ticket(&self) -> MutexGuard<'_, Ticket> {
-        self.ticket.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ticket.lock()
     }
 
     async fn log_in(&self) -> Result<(), ActivityError> {

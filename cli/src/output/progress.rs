@@ -1,10 +1,11 @@
 //! Shows what is being read from a cluster, and what is retried.
 
+use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use console::{Term, truncate_str};
+use parking_lot::Mutex;
 use windlass_cluster::{ApiCall, CallEvent, Cluster};
 use windlass_engine::secrets::scrub;
 
@@ -31,7 +32,7 @@ impl ReadProgress {
             Arc::new(Mutex::new(Some(ReadScreen { ui: ui.clone(), state: ReadState::default() })));
         let shown = screen.clone();
         cluster.on_call(move |call, event| {
-            if let Some(screen) = &mut *lock(&shown) {
+            if let Some(screen) = &mut *shown.lock() {
                 screen.on_event(call, event);
             }
         });
@@ -40,7 +41,7 @@ impl ReadProgress {
         // A thread, because a rehearsal's timers run on virtual time.
         std::thread::spawn(move || {
             while ended.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
-                if let Some(screen) = &mut *lock(&shown) {
+                if let Some(screen) = &mut *shown.lock() {
                     screen.refresh();
                 }
             }
@@ -51,14 +52,10 @@ impl ReadProgress {
 
 impl Drop for ReadProgress {
     fn drop(&mut self) {
-        if let Some(screen) = lock(&self.screen).take() {
+        if let Some(screen) = self.screen.lock().take() {
             screen.draw("");
         }
     }
-}
-
-fn lock(screen: &Mutex<Option<ReadScreen>>) -> MutexGuard<'_, Option<ReadScreen>> {
-    screen.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 struct ReadScreen {

@@ -6,10 +6,11 @@
 use std::collections::{HashMap, HashSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::Value;
 use windlass_input::decode;
@@ -201,8 +202,7 @@ impl Kubeconfig {
     fn parsed(files: Vec<(PathBuf, Vec<u8>)>) -> Result<Arc<Self>, ConnectError> {
         let fingerprint: Fingerprint =
             files.iter().map(|(path, bytes)| (path.clone(), blake3::hash(bytes))).collect();
-        let lock = || PARSED.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, whole)) = lock().iter().find(|(known, _)| *known == fingerprint) {
+        if let Some((_, whole)) = PARSED.lock().iter().find(|(known, _)| *known == fingerprint) {
             return Ok(whole.clone());
         }
         let mut whole = Self::default();
@@ -211,7 +211,7 @@ impl Kubeconfig {
         }
         let whole = Arc::new(whole);
         let paths = |of: &Fingerprint| of.iter().map(|(path, _)| path.clone()).collect::<Vec<_>>();
-        let mut parsed = lock();
+        let mut parsed = PARSED.lock();
         // An earlier version has credentials that are no longer needed.
         parsed.retain(|(known, _)| paths(known) != paths(&fingerprint));
         parsed.insert(0, (fingerprint, whole.clone()));

@@ -1,8 +1,9 @@
 //! Bearer token sources and their errors.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use secrecy::SecretString;
 use windlass_input::limits::LOGIN;
 
@@ -65,7 +66,7 @@ impl TokenSource {
 
 impl TokenFile {
     pub(super) fn token(&self) -> Result<SecretString, LoginError> {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         if let Some((token, Some(read))) = &*last
             && read.elapsed() < REREAD
         {

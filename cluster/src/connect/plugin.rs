@@ -6,9 +6,10 @@
 use std::io::{ErrorKind, IsTerminal as _, Write as _};
 use std::path::Path;
 use std::process::{Output, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use secrecy::SecretString;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -105,7 +106,7 @@ impl Plugin {
         cluster: &ClusterEntry,
     ) -> Result<Arc<Self>, ConnectError> {
         let settings = PluginSettings::of(exec, cluster)?;
-        let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = KNOWN.lock();
         if let Some(plugin) = known.iter().find(|plugin| plugin.settings == settings) {
             return Ok(plugin.clone());
         }

@@ -6,13 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use http::{Request, StatusCode};
 use kube::Client;
 use kube::client::Body;
 use kube::core::Status;
+use parking_lot::Mutex;
 use windlass_engine::Timestamp;
 
 use crate::error::{ApiCall, CallFailure, is_of_rbac};
@@ -50,8 +50,8 @@ struct RefusalHistory {
 }
 
 impl Refusals {
-    fn known(&self) -> std::sync::MutexGuard<'_, RefusalHistory> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn known(&self) -> parking_lot::MutexGuard<'_, RefusalHistory> {
+        self.known.lock()
     }
 
     pub(crate) fn note_away(&self, now: Timestamp) {

@@ -1,7 +1,6 @@
 //! What lets a client resume a TLS session, instead of making a full handshake.
 
-use std::sync::{Mutex, PoisonError};
-
+use parking_lot::Mutex;
 use rustls::NamedGroup;
 use rustls::client::{ClientSessionStore, Tls12ClientSessionValue, Tls13ClientSessionValue};
 use rustls::pki_types::ServerName;
@@ -22,7 +21,7 @@ struct LastSession {
 
 impl LastTlsSessions {
     fn with<T>(&self, server: &ServerName<'_>, act: impl FnOnce(&mut LastSession) -> T) -> T {
-        let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sessions = self.0.lock();
         if let Some(session) = sessions.iter_mut().find(|it| it.server == *server) {
             return act(session);
         }

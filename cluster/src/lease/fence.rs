@@ -1,8 +1,9 @@
 //! The fence: checks the lease before each write, and blocks the write if it is lost.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -143,7 +144,7 @@ impl Fence {
         if self.in_flight.load(Ordering::SeqCst) > 0 {
             return true;
         }
-        let left = *self.unsettled.lock().unwrap_or_else(PoisonError::into_inner);
+        let left = *self.unsettled.lock();
         left.is_some_and(|left| left.elapsed() < SETTLES_WITHIN)
     }
 }
@@ -164,8 +165,7 @@ impl WritePermit {
 impl Drop for WritePermit {
     fn drop(&mut self) {
         if !self.settled {
-            *self.fence.unsettled.lock().unwrap_or_else(PoisonError::into_inner) =
-                Some(Instant::now());
+            *self.fence.unsettled.lock() = Some(Instant::now());
         }
         self.fence.in_flight.fetch_sub(1, Ordering::SeqCst);
     }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 /// One start of a worker, on one machine, with one journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -38,18 +40,14 @@ pub(super) struct LeaseReservation {
 
 impl HeldLeases {
     pub(super) fn reserve(&self, cluster: &str) -> Option<LeaseReservation> {
-        let is_free = self.lock().insert(cluster.to_owned());
+        let is_free = self.0.lock().insert(cluster.to_owned());
         is_free.then(|| LeaseReservation { held: self.clone(), cluster: cluster.to_owned() })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for LeaseReservation {
     fn drop(&mut self) {
-        self.held.lock().remove(&self.cluster);
+        self.held.0.lock().remove(&self.cluster);
     }
 }
 

@@ -3,8 +3,9 @@
 //! A position is a text of the caller's. Older ones must sort first.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 use tokio::sync::Notify;
 use windlass_engine::RunId;
@@ -33,12 +34,12 @@ struct KnownPositions {
 impl RunPositions {
     /// A run's position on the lease, as last read.
     pub fn on_lease(&self, run: RunId) -> Option<String> {
-        self.lock().on_lease.get(&run).cloned()
+        self.known.lock().on_lease.get(&run).cloned()
     }
 
     /// Notes a position that is durable in the journal.
     pub fn note(&self, run: RunId, position: String) {
-        let KnownPositions { on_lease, noted } = &mut *self.lock();
+        let KnownPositions { on_lease, noted } = &mut *self.known.lock();
         let found = || on_lease.get(&run).cloned().into_iter().collect();
         noted.entry(run).or_insert_with(found).push(position);
     }
@@ -51,7 +52,7 @@ impl RunPositions {
     }
 
     pub(super) fn is_behind(&self) -> bool {
-        let known = self.lock();
+        let known = self.known.lock();
         let mut noted = known.noted.iter();
         noted.any(|(run, all)| all.last() != known.on_lease.get(run))
     }
@@ -59,7 +60,7 @@ impl RunPositions {
     /// Takes in a reading. False if one of our runs has a position that we did not note: this
     /// process was restored from a snapshot of its machine, and has already gone on once.
     pub(super) fn agree_with(&self, current: &LeaseRecord) -> bool {
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         known.on_lease.clone_from(&current.positions);
         let mut noted = known.noted.iter();
         noted.all(|(run, all)| current.positions.get(run).is_none_or(|it| all.contains(it)))
@@ -67,7 +68,7 @@ impl RunPositions {
 
     /// Adds what the lease lacks to a patch. Returns whether there was any.
     pub(super) fn add_to(&self, parts: &mut Value, current: &LeaseRecord) -> bool {
-        let known = self.lock();
+        let known = self.known.lock();
         let newest = known.noted.iter();
         let newest = newest.filter_map(|(run, all)| Some((*run, all.last()?.as_str())));
         let changes = changes(current, &newest.collect());
@@ -76,10 +77,6 @@ impl RunPositions {
             parts["metadata"]["annotations"] = Value::Object(changes);
         }
         has_changes
-    }
-
-    fn lock(&self) -> MutexGuard<'_, KnownPositions> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

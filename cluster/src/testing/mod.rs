@@ -8,7 +8,7 @@ pub mod fixtures;
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::StreamExt as _;
@@ -18,6 +18,7 @@ use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Full, StreamBody};
 use kube::Client;
 use kube::client::Body;
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use windlass_engine::{ActivityContext, Attempt, Clock, CommandId, RunId, Timestamp, TokioClock};
 
@@ -76,7 +77,7 @@ impl FakeApiServer {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap()
+        self.state.lock()
     }
 
     /// Stores an object and notifies watchers.
@@ -381,7 +382,7 @@ pub fn attempt(cluster: &Arc<Cluster>) -> (ActivityContext<Cluster>, ProgressLog
     let said = ProgressLog::default();
     let listener = said.clone();
     let note = move |text: String| {
-        let mut said = listener.lock().unwrap();
+        let mut said = listener.lock();
         if said.last() != Some(&text) {
             said.push(text);
         }

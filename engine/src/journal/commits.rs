@@ -2,8 +2,8 @@
 //! hundreds of clusters, so a follower can ask to be woken only by the commits that concern it.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::log::Durable;
@@ -43,7 +43,7 @@ impl Commits {
     }
 
     pub(super) fn publish(&self, events: &[NewEvent], durable: Durable) {
-        let mut sleepers = self.lock();
+        let mut sleepers = self.sleepers.lock();
         let before = self.durable.send_replace(durable);
         for event in events {
             for follower in sleepers.take_interested(event) {
@@ -63,7 +63,7 @@ impl Commits {
         read_to: u64,
         interests: Vec<Interest>,
     ) -> Option<oneshot::Receiver<Durable>> {
-        let mut sleepers = self.lock();
+        let mut sleepers = self.sleepers.lock();
         if read_to < self.durable.borrow().global {
             return None;
         }
@@ -77,16 +77,12 @@ impl Commits {
 
     /// For a follower that has ended.
     pub(super) fn forget(&self, follower: u64) {
-        let mut sleepers = self.lock();
+        let mut sleepers = self.sleepers.lock();
         sleepers.alarms.remove(&follower);
         sleepers.interested.retain(|_, followers| {
             followers.remove(&follower);
             !followers.is_empty()
         });
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Sleepers> {
-        self.sleepers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

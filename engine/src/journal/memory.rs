@@ -5,7 +5,9 @@ use std::collections::HashMap;
 use std::io;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::expiry::Expiry;
 use super::{
@@ -59,7 +61,7 @@ impl MemoryJournal {
     /// A new handle on the same history, as after a worker restart. Clears the crash point.
     #[must_use]
     pub fn reopen(&self) -> Self {
-        let mut history = self.lock();
+        let mut history = self.history.lock();
         history.opened += 1;
         history.fail_at = None;
         let incarnation = history.opened;
@@ -69,23 +71,18 @@ impl MemoryJournal {
 
     /// Lets `appends` more appends succeed; all later ones are dropped and fail.
     pub fn fail_after(&self, appends: u64) {
-        let mut history = self.lock();
+        let mut history = self.history.lock();
         history.fail_at = Some(history.appends + appends);
     }
 
     /// How many appends succeeded, in all incarnations.
     pub fn appends(&self) -> u64 {
-        self.lock().appends
+        self.history.lock().appends
     }
 
     /// The records of all runs, in order.
     pub fn records(&self) -> Vec<Record> {
-        self.lock().records.clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, History> {
-        // A test that panicked with the lock held has already failed; others may still read.
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+        self.history.lock().records.clone()
     }
 }
 
@@ -116,7 +113,7 @@ impl History {
 
 impl Journal for MemoryJournal {
     fn append(&mut self, events: &[NewEvent]) -> Result<(), JournalError> {
-        let mut history = self.lock();
+        let mut history = self.history.lock();
         if events.is_empty() {
             return Ok(());
         }
@@ -153,7 +150,7 @@ impl Journal for MemoryJournal {
     }
 
     fn runs(&mut self) -> Result<Vec<RunHead>, JournalError> {
-        let history = self.lock();
+        let history = self.history.lock();
         let mut heads: Vec<RunHead> = Vec::new();
         let mut places = HashMap::new();
         for record in &history.records {
@@ -173,7 +170,7 @@ impl Journal for MemoryJournal {
         run: RunId,
         each: &mut dyn FnMut(Record) -> ControlFlow<()>,
     ) -> Result<(), JournalError> {
-        let records: Vec<Record> = self.lock().of(run).cloned().collect();
+        let records: Vec<Record> = self.history.lock().of(run).cloned().collect();
         for record in records {
             if each(record).is_break() {
                 break;
@@ -183,7 +180,7 @@ impl Journal for MemoryJournal {
     }
 
     fn note(&mut self, note: OperationalNote) {
-        let mut history = self.lock();
+        let mut history = self.history.lock();
         let notes = history.notes.entry(note.run).or_default();
         notes.push(note);
         let surplus = notes.len().saturating_sub(NOTES_PER_RUN);
@@ -191,7 +188,7 @@ impl Journal for MemoryJournal {
     }
 
     fn notes(&mut self, run: RunId) -> Vec<OperationalNote> {
-        self.lock().notes.get(&run).cloned().unwrap_or_default()
+        self.history.lock().notes.get(&run).cloned().unwrap_or_default()
     }
 
     fn incarnation(&self) -> u64 {
@@ -203,7 +200,7 @@ impl Journal for MemoryJournal {
     }
 
     fn prune(&mut self, ended_before: Timestamp) -> Result<Pruned, JournalError> {
-        let mut history = self.lock();
+        let mut history = self.history.lock();
         history.check_crash_point()?;
         let mut expiry = Expiry::new(ended_before);
         for Record { run, at, event, .. } in &history.records {

@@ -1,7 +1,9 @@
 //! The part of a history that is not replayed yet.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::event::{Event, Record};
 use crate::ids::CommandId;
@@ -23,7 +25,7 @@ struct HistoryBuffer {
 impl Lookahead {
     /// Adds a record of a history that is being read, and returns how many are waiting.
     pub(crate) fn push(&self, record: Record) -> usize {
-        let mut buffer = self.lock();
+        let mut buffer = self.0.lock();
         buffer.is_partial = true;
         buffer.read.push_back(record);
         buffer.read.len()
@@ -31,17 +33,17 @@ impl Lookahead {
 
     /// Notes that the history is read to its end.
     pub(crate) fn complete(&self) {
-        self.lock().is_partial = false;
+        self.0.lock().is_partial = false;
     }
 
     /// Whether the workflow may have got a wrong answer, so that the replay is void.
     pub(crate) fn fell_short(&self) -> bool {
-        self.lock().fell_short
+        self.0.lock().fell_short
     }
 
     /// Takes the next record.
     pub(crate) fn next(&self) -> Option<Record> {
-        let mut buffer = self.lock();
+        let mut buffer = self.0.lock();
         let next = buffer.read.pop_front();
         if next.is_none() {
             // The run keeps this for as long as it is open.
@@ -53,7 +55,7 @@ impl Lookahead {
     /// Whether patched code may run: its marker is recorded, or neither a command from `next` on
     /// nor the end is.
     pub(crate) fn allows_patch(&self, name: &str, next: CommandId) -> bool {
-        let mut buffer = self.lock();
+        let mut buffer = self.0.lock();
         let marks =
             |event: &Event| matches!(event, Event::PatchMarked { patch, .. } if patch == name);
         if buffer.commands().any(marks) {
@@ -65,7 +67,7 @@ impl Lookahead {
 
     /// Whether a command or end is recorded after `asked` others and passes `test`.
     pub(crate) fn has_command(&self, asked: usize, test: impl FnOnce(&Event) -> bool) -> bool {
-        let mut buffer = self.lock();
+        let mut buffer = self.0.lock();
         if let Some(found) = buffer.commands().nth(asked) {
             return test(found);
         }
@@ -80,12 +82,8 @@ impl Lookahead {
         next: CommandId,
         test: impl FnOnce(&Event) -> bool,
     ) -> bool {
-        let before = self.lock().count_before(next);
+        let before = self.0.lock().count_before(next);
         self.has_command(before, test)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HistoryBuffer> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::Location;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::activity::{Activity, ActivityError, Effect, FailureKind, Upkeep};
 use crate::context::Policy;
@@ -174,7 +175,7 @@ impl SharedReplayState {
     pub(crate) fn lock(&self) -> MutexGuard<'_, ReplayState> {
         // A panic in workflow code is caught and parks the run; the state behind it is not used
         // again.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

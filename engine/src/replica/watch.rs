@@ -1,8 +1,9 @@
 //! Replica status, and the barrier that holds a worker back until its records are replicated.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -80,7 +81,7 @@ impl StatePublisher {
 
     /// The number of runs it is known to have held.
     pub(super) fn runs(&self) -> usize {
-        lock(&self.known).state.runs
+        self.known.lock().state.runs
     }
 
     pub(super) fn attached(&self, held: &ReplicaContents) {
@@ -116,7 +117,7 @@ impl StatePublisher {
     }
 
     fn change(&self, change: impl FnOnce(&mut PublishedState)) {
-        change(&mut lock(&self.known));
+        change(&mut self.known.lock());
         self.changes.send_modify(|count| *count += 1);
     }
 }
@@ -124,17 +125,17 @@ impl StatePublisher {
 impl ReplicaWatch {
     /// The replica's current state.
     pub fn state(&self) -> ReplicaState {
-        lock(&self.known).state.clone()
+        self.known.lock().state.clone()
     }
 
     /// Whether it is verified as this journal's replica.
     pub fn is_attached(&self) -> bool {
-        lock(&self.known).attached
+        self.known.lock().attached
     }
 
     /// Whether it has the run's events up to `seq`.
     pub fn holds(&self, run: RunId, seq: u64) -> bool {
-        lock(&self.known).runs.get(&run).is_some_and(|held| *held >= seq)
+        self.known.lock().runs.get(&run).is_some_and(|held| *held >= seq)
     }
 
     /// Returns when something changed since the last time; `false` when the follower has ended.
@@ -159,7 +160,7 @@ impl Barrier {
 
     /// Whether the last write to the replica has failed.
     pub(crate) fn has_failed(&self) -> bool {
-        lock(&self.watch.known).state.error.is_some()
+        self.watch.known.lock().state.error.is_some()
     }
 
     /// Describes the wait and its cause.
@@ -180,9 +181,4 @@ impl Barrier {
             std::future::pending::<()>().await;
         }
     }
-}
-
-fn lock(known: &Mutex<PublishedState>) -> MutexGuard<'_, PublishedState> {
-    // Nothing in these few lines can panic half-way.
-    known.lock().unwrap_or_else(PoisonError::into_inner)
 }

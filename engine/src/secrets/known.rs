@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::sync::{PoisonError, RwLock};
+
+use parking_lot::RwLock;
 
 use super::patterns;
 
@@ -64,7 +65,7 @@ fn add(value: &str, is_distinct: bool) {
     if value.len() < SHORTEST || patterns::by_shape(value).iter().any(is_whole) {
         return;
     }
-    let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
+    let mut known = KNOWN.write();
     let earlier = known.iter().position(|secret| secret.value == value);
     let earlier = earlier.and_then(|at| known.remove(at));
     if known.len() >= MOST {
@@ -99,7 +100,7 @@ pub(super) fn ordinary(text: &str) -> Vec<Range<usize>> {
 }
 
 fn spans(text: &str, is_distinct: bool) -> Vec<Range<usize>> {
-    let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
+    let known = KNOWN.read();
     let mut found = Vec::new();
     for secret in known.iter() {
         if secret.is_distinct == is_distinct && text.contains(&secret.value) {

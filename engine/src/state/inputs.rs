@@ -2,7 +2,9 @@
 //! history for themselves, and an input may have megabytes.
 
 use std::collections::HashMap;
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::LazyLock;
+
+use parking_lot::Mutex;
 
 use crate::json::Json;
 
@@ -17,7 +19,7 @@ pub(super) fn shared(input: &Json) -> Json {
         return input.clone();
     }
     let hash = blake3::hash(input.as_str().as_bytes());
-    let mut inputs = INPUTS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut inputs = INPUTS.lock();
     inputs.share(hash, input)
 }
 

@@ -1,8 +1,8 @@
 //! Reports a workflow that blocks, since all workflows share the worker's thread.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tracing::span::EnteredSpan;
 
 use crate::ids::RunId;
@@ -38,23 +38,19 @@ pub(super) struct PollGuard {
 impl PollTracker {
     pub(super) fn enter(&self, run: RunId, workflow: &str) -> PollGuard {
         let started = Instant::now();
-        let mut current = self.lock();
+        let mut current = self.0.lock();
         workflow.clone_into(&mut current.workflow);
         current.since = Some((run, started));
         PollGuard { run, started, _span: tracing::info_span!("run", %run, workflow).entered() }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, CurrentPoll> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Worker {
     pub(super) fn leave(&mut self, PollGuard { run, started, .. }: PollGuard) {
-        self.busy.lock().since = None;
+        self.busy.0.lock().since = None;
         let duration = started.elapsed();
         if duration >= LIMIT {
-            let workflow = self.busy.lock().workflow.clone();
+            let workflow = self.busy.0.lock().workflow.clone();
             let text = format!(
                 "workflow {workflow} (run {run:#}) blocked its thread for {} ms, {ADVICE}",
                 duration.as_millis()
@@ -73,7 +69,7 @@ impl Worker {
         let patrol = move || {
             while let Some(busy) = busy.upgrade() {
                 std::thread::sleep(WATCHDOG_INTERVAL);
-                let mut current = busy.lock();
+                let mut current = busy.0.lock();
                 if let Some((run, _)) =
                     current.since.take_if(|(_, since)| since.elapsed() >= WATCHDOG_INTERVAL)
                 {

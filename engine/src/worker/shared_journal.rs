@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::event::{Event, NewEvent, Record};
 use crate::ids::RunId;
@@ -49,7 +51,7 @@ impl JournalShare {
 
     pub(super) fn lock(&self) -> MutexGuard<'_, SharedJournal> {
         // A worker's panic ends the whole group.
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.lock()
     }
 
     pub(super) fn close_for_all(&self) -> Result<(), JournalError> {

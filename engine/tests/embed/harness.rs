@@ -1,8 +1,9 @@
 //! An engine on a journal in memory and a paused clock.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{
     Effect, Engine, EngineBuilder, Registry, StepDef, Timestamp, TokioClock, WorkflowDef,
@@ -21,11 +22,11 @@ pub struct Lines(Mutex<Vec<String>>);
 
 impl Lines {
     pub fn push(&self, line: impl Into<String>) {
-        self.0.lock().expect("no test panics with the lock").push(line.into());
+        self.0.lock().push(line.into());
     }
 
     pub fn all(&self) -> Vec<String> {
-        self.0.lock().expect("no test panics with the lock").clone()
+        self.0.lock().clone()
     }
 }
 

@@ -1,9 +1,10 @@
 //! The check before each write: a person's newest word holds.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use windlass_engine::control::Action;
 use windlass_engine::{
     Either, Event, Gate, Json, PendingWrite, Permission, Permit, RetryPolicy, WorkflowContext,
@@ -77,7 +78,7 @@ impl Permit for Scripted {
     fn check<'a>(&'a self, _: &'a PendingWrite) -> BoxFuture<'a, Permission> {
         Box::pin(async {
             tokio::time::sleep(Duration::from_secs(10)).await;
-            self.0.lock().unwrap().pop().unwrap_or(Permission::Granted)
+            self.0.lock().pop().unwrap_or(Permission::Granted)
         })
     }
 }

@@ -1,8 +1,9 @@
 //! A worker that gives up its workflows while they wait.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use windlass_engine::control::Action;
@@ -21,11 +22,11 @@ struct Owner(Registry, Arc<Mutex<Vec<&'static str>>>);
 
 impl Hibernation for Owner {
     fn rest(&self) {
-        self.1.lock().unwrap().push("rest");
+        self.1.lock().push("rest");
     }
 
     fn wake(&self) -> Registry {
-        self.1.lock().unwrap().push("wake");
+        self.1.lock().push("wake");
         self.0.clone()
     }
 }
@@ -58,7 +59,7 @@ impl HibernatingRun {
     }
 
     pub fn calls(&self) -> String {
-        self.calls.lock().unwrap().join(" ")
+        self.calls.lock().join(" ")
     }
 
     pub async fn approve(&self, gate: &str) {
@@ -117,7 +118,7 @@ async fn a_stop_reports_the_run_without_replaying_it() {
     sleeper.handle.stop();
     let report = sleeper.worker.await.unwrap().unwrap();
     assert_eq!(report.runs[0].open.len(), 1);
-    assert_eq!(*calls.lock().unwrap(), ["rest"]);
+    assert_eq!(*calls.lock(), ["rest"]);
 }
 
 /// Catches: the worker goes on from a history that another has written.

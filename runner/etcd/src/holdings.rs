@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, mpsc};
+use std::sync::{Arc, mpsc};
 
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use windlass_engine::control::{Action, RECOVERY_SIGNAL, Request};
@@ -13,7 +14,7 @@ use windlass_engine::{Clock as _, Event, NewEvent, SystemClock};
 use crate::api::{KvCondition, KvEntry, KvOperation, KvRange};
 use crate::error::{ErrorText, EtcdError, EtcdResult};
 use crate::keys::KeyFolder;
-use crate::store::{EtcdStore, locked};
+use crate::store::EtcdStore;
 
 /// The value of a claim's key.
 #[derive(Serialize, Deserialize)]
@@ -68,7 +69,7 @@ impl SessionHoldings {
     }
 
     pub(crate) fn claims(&self) -> MutexGuard<'_, HashMap<String, Option<ClaimHold>>> {
-        locked(&self.claims)
+        self.claims.lock()
     }
 
     pub(crate) fn hold(&self, unit: &str) -> Option<ClaimHold> {
@@ -76,7 +77,7 @@ impl SessionHoldings {
     }
 
     pub(crate) fn taken(&self) -> MutexGuard<'_, BTreeMap<String, TakenRequest>> {
-        locked(&self.taken)
+        self.taken.lock()
     }
 
     pub(crate) fn owner(&self) -> LockOwner {

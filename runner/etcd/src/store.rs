@@ -1,9 +1,10 @@
 //! The connection to a journal, and its identity.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use windlass_engine::RunId;
 use windlass_engine::journal::JournalId;
@@ -158,19 +159,19 @@ impl EtcdStore {
     }
 
     pub(crate) fn lengths(&self) -> MutexGuard<'_, HashMap<RunId, (i64, u64)>> {
-        locked(&self.shared.lengths)
+        self.shared.lengths.lock()
     }
 
     pub(crate) fn damage(&self) -> MutexGuard<'_, BTreeMap<RunId, EtcdError>> {
-        locked(&self.shared.damage)
+        self.shared.damage.lock()
     }
 
     pub(crate) fn memory(&self) -> MutexGuard<'_, Option<MachineMemory>> {
-        locked(&self.shared.memory)
+        self.shared.memory.lock()
     }
 
     pub(crate) fn appends(&self) -> MutexGuard<'_, Vec<Instant>> {
-        locked(&self.shared.appends)
+        self.shared.appends.lock()
     }
 
     pub(crate) fn transact(
@@ -249,11 +250,6 @@ pub(crate) fn contended(key: &str) -> EtcdError {
         format!("others keep changing the key {key}"),
         "try again",
     ))
-}
-
-/// No update under these locks can be left half done by a panic.
-pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 pub(crate) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> EtcdResult<()> {

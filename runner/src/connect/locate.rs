@@ -1,6 +1,6 @@
 //! Finding the cluster of a run.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use windlass_cluster::Cluster;
 use windlass_engine::{Clock, OpenRun, RunId, SystemClock};
@@ -59,7 +59,7 @@ impl Runner {
     /// The clock of a cluster's runs. A simulated cluster has its own.
     pub fn clock_of(&self, cluster: Option<&str>) -> Arc<dyn Clock> {
         let cluster = cluster.unwrap_or_default();
-        let mut clocks = self.clocks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clocks = self.clocks.lock();
         let find = || -> Arc<dyn Clock> {
             match self.candidates(cluster).into_iter().next() {
                 Some(access) => access.settings.clock,
@@ -70,7 +70,7 @@ impl Runner {
     }
 
     pub(crate) fn set_clock(&self, cluster: &str, clock: &Arc<dyn Clock>) {
-        let mut clocks = self.clocks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clocks = self.clocks.lock();
         clocks.insert(cluster.to_owned(), clock.clone());
     }
 

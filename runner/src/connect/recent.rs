@@ -1,8 +1,9 @@
 //! Lets the looks of one command share a connection, or its failure.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::{self, Handle};
 use tokio::sync::watch;
 use windlass_cluster::{Cluster, ConnectError, Connection, HubLogin};
@@ -121,7 +122,7 @@ impl RecentConnections {
 
     /// Drops those that are too old, and with them their sockets.
     fn current(&self) -> MutexGuard<'_, Vec<RecentConnection>> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.retain(|it| it.outcome.has_changed().is_ok());
         all
     }

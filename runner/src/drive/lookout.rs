@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use windlass_activities::meaning::{Harm, RecordedMeaning};
 use windlass_cluster::Cluster;
 use windlass_engine::{Clock, Effect, Event, Record, RunId, Timestamp};
@@ -77,7 +78,7 @@ impl Lookout {
     }
 
     fn runs(&self) -> MutexGuard<'_, BTreeMap<RunId, Box<Presence>>> {
-        self.0.runs.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.runs.lock()
     }
 
     /// For a run that has been read.

@@ -194,8 +194,8 @@ impl Drop for SafeWrite {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Mutex;
 
+    use parking_lot::Mutex;
     use windlass_engine::control::Refusal;
 
     use super::*;
@@ -207,11 +207,11 @@ mod tests {
         let seen = causes.clone();
         let runner = Runner::new(None, move |event| {
             if let RunnerEvent::SafeWriteNotRecorded { cause, .. } = event {
-                seen.lock().unwrap().push(cause.to_owned());
+                seen.lock().push(cause.to_owned());
             }
         });
         end(SafeWrite::new(&runner, RUN, "paused pool a".to_owned()));
-        causes.lock().unwrap().clone()
+        causes.lock().clone()
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! The check of a cluster after its soak time, and each later check of a canary. It only reads, and
 //! needs no lease.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::check::AcceptedFindings;
 use windlass_activities::condition::health::NextStep;
@@ -72,7 +73,7 @@ pub(super) async fn check(
     let is_unasked = basis.is_unasked;
     let last_seen = Arc::new(Mutex::new("the cluster does not answer".to_owned()));
     let seen = last_seen.clone();
-    let report = move |text| *seen.lock().unwrap_or_else(PoisonError::into_inner) = text;
+    let report = move |text| *seen.lock() = text;
     let attempt = Attempt { run: fleet, command: CommandId(0), number: 1 };
     let clock = reached.access.settings.clock.clone();
     let cx = ActivityContext::new(reached.cluster.clone(), attempt, clock, Arc::new(report));
@@ -84,7 +85,7 @@ pub(super) async fn check(
         biased;
         Some(outcome) = task.join_next() => outcome.permanent("panicked")?,
         () = cx.sleep(HEALTHY_WITHIN) => {
-            let why = last_seen.lock().unwrap_or_else(PoisonError::into_inner);
+            let why = last_seen.lock();
             return Ok(MemberHealth::Unhealthy(why.clone()));
         }
     };

@@ -2,9 +2,10 @@
 //! reads them from the journal: the fleet may have another worker, or none.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use windlass_engine::journal::JournalError;
 use windlass_engine::{Record, RunId};
 use windlass_history::run::kind::RunKind;
@@ -51,7 +52,7 @@ impl OpenFleets {
         let known = self.known.clone();
         let cluster = cluster.to_owned();
         let find = move |runner: &Runner| {
-            let mut known = known.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut known = known.lock();
             let read = if runner.is_shared() {
                 known.read_etcd(runner, asker, &cluster)
             } else {

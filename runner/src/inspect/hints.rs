@@ -1,7 +1,7 @@
 //! Which options the commands about a run need.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use windlass_cluster::Connection;
@@ -64,8 +64,7 @@ impl Runner {
         let Some(known) = cluster.and_then(|cluster| self.known_context(cluster)) else {
             return ClusterOptions::default();
         };
-        let cache = self.cluster_options.lock();
-        let mut cache = cache.unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.cluster_options.lock();
         match cache.get(&known.cluster) {
             Some((at, options)) if at.elapsed() < OPTIONS_AGE => options.clone(),
             Some(_) | None => {

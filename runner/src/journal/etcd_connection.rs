@@ -1,8 +1,9 @@
 //! The one connection to etcd that a runner and its clones share.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use windlass_engine::journal::JournalId;
 use windlass_etcd::{EtcdOptions, EtcdStore};
 
@@ -50,16 +51,16 @@ impl LazyEtcd {
     }
 
     pub(crate) fn connection(&self) -> Option<EtcdStore> {
-        self.lock().clone().map(|(store, _)| store)
+        self.store.lock().clone().map(|(store, _)| store)
     }
 
     /// The next use makes a connection that knows nothing of this one.
     pub(crate) fn disconnect(&self) {
-        *self.lock() = None;
+        *self.store.lock() = None;
     }
 
     fn store(&self, location: &EtcdLocation) -> Result<(EtcdStore, Arc<AtomicBool>), Failure> {
-        let mut store = self.lock();
+        let mut store = self.store.lock();
         if let Some(store) = &*store {
             return Ok(store.clone());
         }
@@ -68,9 +69,5 @@ impl LazyEtcd {
             None => EtcdStore::connect(&location.address, &EtcdOptions::from_env()?)?,
         };
         Ok(store.insert((connected, Arc::default())).clone())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<(EtcdStore, Arc<AtomicBool>)>> {
-        self.store.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -2,8 +2,9 @@
 //! would take a pass for each.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use windlass_engine::{Record, RunId};
 
 use super::records::JournalRecords;
@@ -31,9 +32,8 @@ impl Runner {
 
     /// A history as it is now. `None` if the caller must read it, and so learns of any error.
     pub(crate) fn followed_history(&self, run: RunId) -> Option<Vec<Record>> {
-        let followed = self.followed.as_ref()?.lock();
-        let FollowedRuns { records, histories } =
-            &mut *followed.unwrap_or_else(PoisonError::into_inner);
+        let mut followed = self.followed.as_ref()?.lock();
+        let FollowedRuns { records, histories } = &mut *followed;
         for record in records {
             let Ok(record) = record else {
                 histories.clear();

@@ -1,8 +1,9 @@
 //! Lets a command that shows a run read each part of the journal once.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use windlass_engine::journal::{JournalError, RunHead};
 use windlass_engine::{OpenRun, Record, RunId};
 
@@ -65,7 +66,7 @@ impl JournalMemory {
         index: usize,
         open: &dyn Fn() -> JournalRecords,
     ) -> Option<Result<Record, JournalError>> {
-        let mut all = self.histories.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.histories.lock();
         let known =
             all.entry(run).or_insert_with(|| KnownHistory { records: Vec::new(), rest: open() });
         while known.records.len() <= index {
@@ -121,7 +122,7 @@ mod tests {
                 let log = log.clone();
                 let mut next = 0;
                 Box::new(std::iter::from_fn(move || {
-                    let entry = log.lock().unwrap().get(next)?.clone();
+                    let entry = log.lock().get(next)?.clone();
                     next += 1;
                     Some(entry.ok_or(JournalError::Missing { path: "log".into() }))
                 }))
@@ -129,10 +130,10 @@ mod tests {
             memory.records_of(run, open).map(|it| it.is_ok()).collect()
         };
         assert_eq!([read(), read()], [[true], [true]]);
-        log.lock().unwrap().push(Some(records[1].clone()));
+        log.lock().push(Some(records[1].clone()));
         assert_eq!(read(), [true, true]);
         assert_eq!(passes.load(Ordering::SeqCst), 1);
-        log.lock().unwrap().push(None);
+        log.lock().push(None);
         assert_eq!([read(), read()], [[true, true, false]; 2]);
     }
 }

@@ -1,8 +1,9 @@
 //! Leaves the history of each run that ends in its cluster, where the replica drops it.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use windlass_cluster::Cluster;
 use windlass_cluster::replica::{KeptHistory, keep};
@@ -41,7 +42,7 @@ impl HistoryKeeper {
         let history = KeptHistory { journal: self.journal.clone(), records };
         let runner = self.runner.clone();
         let cluster = self.cluster.clone();
-        let mut writes = self.writes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut writes = self.writes.lock();
         writes.spawn(async move {
             let write = keep(&cluster, &history, !state.held.is_empty());
             let cause = match tokio::time::timeout(WRITE_LIMIT, write).await {
@@ -59,8 +60,7 @@ impl HistoryKeeper {
 
     /// Waits for the writes, which need the cluster's lease.
     pub(crate) async fn finish(self) {
-        let writes =
-            std::mem::take(&mut *self.writes.lock().unwrap_or_else(PoisonError::into_inner));
+        let writes = std::mem::take(&mut *self.writes.lock());
         writes.join_all().await;
     }
 }

@@ -1,7 +1,5 @@
 //! Which replicas have no room left. Unlike their other errors, that does not pass.
 
-use std::sync::PoisonError;
-
 use windlass_cluster::replica::FULL;
 use windlass_engine::OpenRun;
 use windlass_history::run::kind::is_watch;
@@ -13,8 +11,7 @@ const DISK_FULL: &str = "No space left on device";
 
 impl Runner {
     pub(super) fn note_replica_error(&self, cluster: Option<String>, error: Option<&str>) {
-        let full = self.full_replicas.lock();
-        let mut full = full.unwrap_or_else(PoisonError::into_inner);
+        let mut full = self.full_replicas.lock();
         if error.is_some_and(|it| it.starts_with(FULL) || it.contains(DISK_FULL)) {
             full.insert(cluster);
         } else {
@@ -25,7 +22,6 @@ impl Runner {
     /// Whether this process has found that at its last write.
     pub fn is_replica_full(&self, run: &OpenRun) -> bool {
         let full = self.full_replicas.lock();
-        let full = full.unwrap_or_else(PoisonError::into_inner);
         (full.contains(&None) || full.contains(&run.cluster)) && !is_watch(run)
     }
 }

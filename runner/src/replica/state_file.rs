@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::MutexGuard;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use windlass_engine::Clock;
 use windlass_engine::replica::ReplicaWatch;
@@ -22,7 +23,7 @@ pub(super) struct StateFile {
     rewriting: Arc<Mutex<()>>,
     /// Held from one routine save until the next is due.
     pace: Mutex<()>,
-    unsaved: std::sync::Mutex<Unsaved>,
+    unsaved: parking_lot::Mutex<Unsaved>,
 }
 
 impl StateFile {
@@ -81,6 +82,6 @@ impl StateFile {
     }
 
     fn unsaved(&self) -> MutexGuard<'_, Unsaved> {
-        self.unsaved.lock().unwrap_or_else(PoisonError::into_inner)
+        self.unsaved.lock()
     }
 }

@@ -1,13 +1,12 @@
 //! The contexts that all machines of a journal in etcd know.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use windlass_etcd::{EtcdError, EtcdStore};
 
-use super::member::lock;
 use crate::connect::contexts::{DIRECTORY, KnownContext};
 use crate::documents::{Document, Documents};
 
@@ -29,7 +28,7 @@ impl SharedContexts {
         document: &Document<KnownContext>,
         store: impl FnOnce() -> Option<EtcdStore>,
     ) -> Option<KnownContext> {
-        let cached = lock(&self.known).get(document.key()).cloned();
+        let cached = self.known.lock().get(document.key()).cloned();
         let is_fresh = cached.as_ref().is_some_and(|it| it.0.elapsed() < LONGEST_AGE);
         let cached = cached.and_then(|(_, known)| known);
         if is_fresh || self.is_followed.load(Ordering::Relaxed) {
@@ -50,7 +49,7 @@ impl SharedContexts {
         store: impl FnOnce() -> Option<EtcdStore>,
     ) {
         let is_stale = |it: &(Instant, _)| it.0.elapsed() >= LONGEST_AGE;
-        keys.retain(|key| lock(&self.known).get(key).is_none_or(is_stale));
+        keys.retain(|key| self.known.lock().get(key).is_none_or(is_stale));
         if keys.len() < 2 || self.is_followed.load(Ordering::Relaxed) {
             return;
         }
@@ -83,6 +82,6 @@ impl SharedContexts {
     }
 
     pub(crate) fn set(&self, key: &str, known: Option<KnownContext>) {
-        lock(&self.known).insert(key.to_owned(), (Instant::now(), known));
+        self.known.lock().insert(key.to_owned(), (Instant::now(), known));
     }
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use windlass_etcd::ServerReport;
 
-use super::member::{JournalMember, lock};
+use super::member::JournalMember;
 use super::outage::JournalOutage;
 use crate::failure::Failure;
 
@@ -18,7 +18,7 @@ const SIZE_INTERVAL: Duration = Duration::from_secs(60);
 
 impl JournalMember {
     pub fn outage(&self) -> Option<JournalOutage> {
-        let health = lock(&self.0.health);
+        let health = self.0.health.lock();
         let is_append_stuck = self.store().waiting() > Some(LONGEST_SILENCE);
         if health.answered_at.elapsed() > LONGEST_SILENCE {
             Some(JournalOutage::Away)
@@ -36,12 +36,12 @@ impl JournalMember {
 
     /// What etcd last said about itself.
     pub fn server_report(&self) -> ServerReport {
-        lock(&self.0.health).server.clone()
+        self.0.health.lock().server.clone()
     }
 
     /// Call it after etcd has answered. It asks what is due.
     pub(super) fn check_health(&self) -> Result<(), Failure> {
-        let health = || lock(&self.0.health);
+        let health = || self.0.health.lock();
         let is_in_doubt = health().is_full || self.store().waiting() > Some(Duration::from_secs(1));
         if is_in_doubt || health().space_checked_at.elapsed() >= SPACE_INTERVAL {
             let is_full = self.store().is_full()?;

@@ -1,9 +1,10 @@
 //! One of the workers of a shared journal, and its claims.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use windlass_engine::journal::LockOwner;
 use windlass_engine::{Clock as _, OpenRun, SystemClock};
@@ -76,7 +77,7 @@ impl JournalMember {
             Ok(claim) => Arc::new(claim),
             Err(holder) => return Ok(Err(holder)),
         };
-        let mut held = lock(&self.0.held);
+        let mut held = self.0.held.lock();
         held.retain(|_, claim| claim.strong_count() > 0);
         held.insert(unit.to_owned(), Arc::downgrade(&claim));
         self.0.claimed.notify_one();
@@ -119,7 +120,7 @@ impl JournalMember {
     }
 
     pub(super) fn held(&self, unit: &str) -> Option<Arc<EtcdClaim>> {
-        let claim = lock(&self.0.held).get(unit)?.upgrade();
+        let claim = self.0.held.lock().get(unit)?.upgrade();
         claim.filter(|claim| !claim.is_lost())
     }
 
@@ -128,7 +129,7 @@ impl JournalMember {
     }
 
     pub(super) fn units(&self) -> BTreeSet<String> {
-        let mut units: BTreeSet<String> = lock(&self.0.held).keys().cloned().collect();
+        let mut units: BTreeSet<String> = self.0.held.lock().keys().cloned().collect();
         units.retain(|unit| self.held(unit).is_some());
         units
     }
@@ -174,9 +175,4 @@ impl UnitClaim {
             drop(unblocked(move || claim.release()).await);
         }
     }
-}
-
-pub(super) fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Each value is valid after any single change.
-    value.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::board::Reachability;
-use super::member::{JournalMember, lock};
+use super::member::JournalMember;
 
 impl JournalMember {
     /// Whether the unit's holder has published that it can't reach the cluster.
@@ -18,7 +18,7 @@ impl JournalMember {
     }
 
     pub(crate) fn set_reached(&self, unit: &str, is_reached: bool) {
-        set(&mut lock(&self.0.reachability).reached, unit, is_reached);
+        set(&mut self.0.reachability.lock().reached, unit, is_reached);
     }
 
     /// Completes once this worker has been cut off for `grace` while another reached the cluster.
@@ -31,7 +31,7 @@ impl JournalMember {
         let is_reached = || self.others_say(|said| said.reached.contains(&unit));
         loop {
             let is_away = *is_cut_off.borrow_and_update();
-            set(&mut lock(&self.0.reachability).cut_off, &unit, is_away);
+            set(&mut self.0.reachability.lock().cut_off, &unit, is_away);
             let was_reached = is_away && is_reached();
             tokio::select! {
                 biased;
@@ -46,7 +46,7 @@ impl JournalMember {
 
     /// What is to be published now.
     pub(super) fn reachability(&self) -> Reachability {
-        let mut own = lock(&self.0.reachability);
+        let mut own = self.0.reachability.lock();
         own.cut_off.retain(|unit| self.held(unit).is_some());
         own.reached.retain(|unit| self.is_holder_cut_off(unit));
         own.clone()

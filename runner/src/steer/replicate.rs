@@ -1,8 +1,6 @@
 //! Replicates what commands record while no runner is active. A colleague who takes over then has
 //! it too, and can hand back a history that continues this journal's.
 
-use std::sync::PoisonError;
-
 use windlass_cluster::lease::LeaseRecord;
 use windlass_engine::RunId;
 use windlass_history::run::recorded::is_permission_missing;
@@ -18,13 +16,12 @@ use crate::runner::{Runner, RunnerFuture};
 
 impl Runner {
     pub(crate) fn note_unreplicated(&self, run: RunId) {
-        self.unreplicated.lock().unwrap_or_else(PoisonError::into_inner).insert(run);
+        self.unreplicated.lock().insert(run);
     }
 
     /// Warns if this fails. The next runner then closes the gap.
     pub async fn replicate_requests(&self) {
-        let runs =
-            std::mem::take(&mut *self.unreplicated.lock().unwrap_or_else(PoisonError::into_inner));
+        let runs = std::mem::take(&mut *self.unreplicated.lock());
         let quiet = self.reporting_to(|_| {});
         let mut causes = Vec::new();
         for run in runs {

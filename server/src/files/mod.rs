@@ -9,8 +9,9 @@ mod outcome;
 mod view;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 
 pub(crate) use job::{PlanConsent, submit};
@@ -52,6 +53,6 @@ impl ServedFiles {
     }
 
     fn work(&self) -> MutexGuard<'_, BTreeMap<String, FileWork>> {
-        self.work.lock().unwrap_or_else(PoisonError::into_inner)
+        self.work.lock()
     }
 }

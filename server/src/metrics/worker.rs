@@ -1,8 +1,9 @@
 //! What this process has counted since it started.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use windlass_engine::Metric;
 
 use super::exposition::{DurationHistogram, Exposition};
@@ -70,7 +71,7 @@ impl Default for ProcessCounts {
 impl WorkerMetrics {
     /// The worker's metrics hook.
     pub fn observe(&self, metric: Metric<'_>) {
-        let mut counts = self.lock();
+        let mut counts = self.0.lock();
         let (step, outcome) = match metric {
             Metric::StepEnded { step, ok, duration, .. } => {
                 let histogram = counts.steps.entry(step.to_owned());
@@ -95,13 +96,13 @@ impl WorkerMetrics {
     }
 
     pub(crate) fn count_sent(&self, target: &str, outcome: SendOutcome, messages: usize) {
-        let mut counts = self.lock();
+        let mut counts = self.0.lock();
         let target = counts.targets.entry(target.to_owned()).or_default();
         *target.outcomes.entry(outcome).or_default() += messages;
     }
 
     pub(crate) fn set_outbox(&self, target: &str, pending: usize, is_disabled: bool) {
-        let mut counts = self.lock();
+        let mut counts = self.0.lock();
         let target = counts.targets.entry(target.to_owned()).or_default();
         target.pending = pending;
         target.is_disabled = is_disabled;
@@ -109,7 +110,7 @@ impl WorkerMetrics {
 
     pub(super) fn write(&self, out: &mut Exposition) {
         // The worker waits for this lock, so it is held for a copy only.
-        let counts = self.lock().clone();
+        let counts = self.0.lock().clone();
         out.counter("windlass_runs_ended_total", "Runs that this process has ended.");
         for ((workflow, status), count) in &counts.ended {
             out.sample(&[("workflow", workflow), ("status", status)], count);
@@ -144,10 +145,5 @@ impl WorkerMetrics {
         }
         out.gauge("process_start_time_seconds", "When the server started.");
         out.sample(&[], counts.started_unix_seconds);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ProcessCounts> {
-        // Each counter is valid on its own.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -5,9 +5,10 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::watch;
@@ -95,26 +96,26 @@ struct AuditState {
 impl Audit {
     /// All writes so far, oldest first.
     pub fn records(&self) -> Vec<AuditRecord> {
-        self.lock().records.clone()
+        self.0.lock().records.clone()
     }
 
     /// All dry runs so far, oldest first. They count as neither writes nor accesses.
     pub fn dry_runs(&self) -> Vec<AuditRecord> {
-        self.lock().dry_runs.clone()
+        self.0.lock().dry_runs.clone()
     }
 
     /// Oldest first, without evictions.
     pub fn deleted_pods(&self) -> Vec<DeletedPod> {
-        self.lock().deleted_pods.clone()
+        self.0.lock().deleted_pods.clone()
     }
 
     pub(crate) fn deleted(&self, pod: DeletedPod) {
-        self.lock().deleted_pods.push(pod);
+        self.0.lock().deleted_pods.push(pod);
     }
 
     pub(crate) fn sent(&self, record: AuditRecord, is_dry_run: bool) {
         if is_dry_run {
-            self.lock().dry_runs.push(record);
+            self.0.lock().dry_runs.push(record);
         } else {
             self.wrote(record);
         }
@@ -127,21 +128,22 @@ impl Audit {
 
     /// The same for the API under a path prefix, such as `/hosted/clusters/shop`.
     pub fn accesses_under(&self, prefix: &str) -> BTreeSet<AuditedAccess> {
-        self.lock().accesses.get(prefix).cloned().unwrap_or_default()
+        self.0.lock().accesses.get(prefix).cloned().unwrap_or_default()
     }
 
     pub(crate) fn accessed(&self, prefix: &str, access: AuditedAccess) {
-        self.lock().accesses.entry(prefix.to_owned()).or_default().insert(access);
+        self.0.lock().accesses.entry(prefix.to_owned()).or_default().insert(access);
     }
 
     /// Read counts by key.
     pub fn reads(&self) -> BTreeMap<ReadKey, u64> {
-        self.lock().reads.clone()
+        self.0.lock().reads.clone()
     }
 
     /// How often `resource` was read by `verb`, paged or not.
     pub fn read_count(&self, verb: &str, resource: &str) -> u64 {
-        self.lock()
+        self.0
+            .lock()
             .reads
             .iter()
             .filter(|(k, _)| k.verb == verb && k.resource == resource)
@@ -151,20 +153,20 @@ impl Audit {
 
     /// Subscribes to the total read count.
     pub fn reading(&self) -> watch::Receiver<u64> {
-        self.lock().read.subscribe()
+        self.0.lock().read.subscribe()
     }
 
     /// Subscribes to the total write count.
     pub fn writing(&self) -> watch::Receiver<u64> {
-        self.lock().written.subscribe()
+        self.0.lock().written.subscribe()
     }
 
     /// Waits for a write that `is_wanted`, also if others follow it before this task runs again.
     pub async fn next_write(&self, is_wanted: impl Fn(&AuditRecord) -> bool) {
         let mut writing = self.writing();
-        let mut seen = self.lock().records.len();
+        let mut seen = self.0.lock().records.len();
         while writing.changed().await.is_ok() {
-            let new = self.lock().records[seen..].to_vec();
+            let new = self.0.lock().records[seen..].to_vec();
             if new.iter().any(&is_wanted) {
                 return;
             }
@@ -174,23 +176,23 @@ impl Audit {
 
     /// Watches that are open now.
     pub fn open_watches(&self) -> usize {
-        self.lock().open_watches
+        self.0.lock().open_watches
     }
 
     /// Peak number of concurrent watches.
     pub fn most_watches(&self) -> usize {
-        self.lock().most_watches
+        self.0.lock().most_watches
     }
 
     /// Also appends future records to a file, as JSON lines.
     pub fn append_to(&self, path: &Path) -> io::Result<()> {
         let file = OpenOptions::new().create(true).append(true).mode(0o600).open(path)?;
-        self.lock().file = Some(file);
+        self.0.lock().file = Some(file);
         Ok(())
     }
 
     pub(crate) fn wrote(&self, record: AuditRecord) {
-        let mut inner = self.lock();
+        let mut inner = self.0.lock();
         if let Some(file) = &mut inner.file {
             let written =
                 serde_json::to_vec(&record).map_err(io::Error::other).and_then(|mut line| {
@@ -209,7 +211,7 @@ impl Audit {
     }
 
     pub(crate) fn read(&self, key: ReadKey) {
-        let mut inner = self.lock();
+        let mut inner = self.0.lock();
         *inner.reads.entry(key).or_default() += 1;
         let read = inner.read.clone();
         // Release the lock first: a woken task may read the counts.
@@ -219,15 +221,11 @@ impl Audit {
 
     /// Counts a watch as open until the guard is dropped.
     pub(crate) fn watching(&self) -> WatchGuard {
-        let mut inner = self.lock();
+        let mut inner = self.0.lock();
         inner.open_watches += 1;
         inner.most_watches = inner.most_watches.max(inner.open_watches);
         drop(inner);
         WatchGuard(self.clone())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, AuditState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -236,6 +234,6 @@ pub(crate) struct WatchGuard(Audit);
 
 impl Drop for WatchGuard {
     fn drop(&mut self) {
-        self.0.lock().open_watches -= 1;
+        self.0.0.lock().open_watches -= 1;
     }
 }

@@ -2,9 +2,10 @@
 //! operator.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
+use parking_lot::Mutex;
 
 /// The start of something that a person must have allowed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,7 +118,7 @@ impl DisruptionLog {
     /// Only the first eviction of a drain counts, and the first sign of a deletion. Each run of the
     /// playbook counts.
     pub fn push(&self, new: Disruption) {
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         let last = all.iter().rfind(|old| old.node == new.node);
         // No reboot marks the end of a drain for a mirror rule.
         let last = last.filter(|last| !matches!(last.cause, Cause::MirrorRule(_)));
@@ -130,10 +131,6 @@ impl DisruptionLog {
     }
 
     pub fn all(&self) -> Vec<Disruption> {
-        self.lock().clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Disruption>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().clone()
     }
 }

@@ -1,9 +1,10 @@
 //! Scripted faults of the API server.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use crate::api::Verb;
@@ -153,7 +154,7 @@ impl FaultInjector {
     }
 
     fn denied(&self) -> MutexGuard<'_, Vec<Match>> {
-        self.denied.lock().unwrap_or_else(PoisonError::into_inner)
+        self.denied.lock()
     }
 
     /// `Forbidden`, if the right was taken away.
@@ -164,17 +165,17 @@ impl FaultInjector {
 
     /// Appends another script's faults.
     pub fn add(&self, script: FaultScript) {
-        self.lock().faults.extend(script.api.into_iter().map(|f| (f, 0)));
+        self.state.lock().faults.extend(script.api.into_iter().map(|f| (f, 0)));
     }
 
     /// Ends all faults.
     pub fn clear(&self) {
-        self.lock().faults.clear();
+        self.state.lock().faults.clear();
     }
 
     /// Evaluates and counts one request.
     pub(crate) fn evaluate(&self, subject: &Subject<'_>) -> FaultDecision {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let state = &mut *state;
         let mut verdict = FaultDecision { delay: Duration::ZERO, effect: self.denial(subject) };
         if state.faults.is_empty() {
@@ -203,7 +204,7 @@ impl FaultInjector {
     /// The effect on a dry run. A fault that counts requests or draws them is meant for real ones.
     pub(crate) fn lasting(&self, subject: &Subject<'_>) -> FaultDecision {
         let now = self.seconds();
-        let state = self.lock();
+        let state = self.state.lock();
         let hit = state.faults.iter().map(|(fault, _)| fault).find(|f| {
             let is_lasting = f.when.nth.or(f.when.times).is_none() && f.when.probability.is_none();
             is_lasting && f.when.spans(now) && f.on.hits(subject)
@@ -220,14 +221,19 @@ impl FaultInjector {
         let hit = |f: &ApiFault| {
             f.effect == FaultEffect::Forbidden && f.when.spans(now) && f.on.hits(subject)
         };
-        self.denial(subject).is_some() || self.lock().faults.iter().any(|(f, _)| hit(f))
+        self.denial(subject).is_some() || self.state.lock().faults.iter().any(|(f, _)| hit(f))
     }
 
     /// Whether any rule denies a permission.
     pub(crate) fn forbids_any(&self) -> bool {
         let has_denials = !self.denied().is_empty();
         has_denials
-            || self.lock().faults.iter().any(|(fault, _)| fault.effect == FaultEffect::Forbidden)
+            || self
+                .state
+                .lock()
+                .faults
+                .iter()
+                .any(|(fault, _)| fault.effect == FaultEffect::Forbidden)
     }
 
     /// The start of the next outage, which breaks every open connection.
@@ -235,7 +241,7 @@ impl FaultInjector {
         let now = self.seconds();
         let of_all =
             |f: &&(ApiFault, u64)| f.0.effect == FaultEffect::Outage && f.0.on == Match::default();
-        let state = self.lock();
+        let state = self.state.lock();
         let starts = state
             .faults
             .iter()
@@ -252,10 +258,6 @@ impl FaultInjector {
 
     fn seconds(&self) -> f64 {
         self.clock.elapsed().as_secs_f64()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, InjectorState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -4,9 +4,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use http::{Request, Response};
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::containers::Output;
 
@@ -87,6 +88,6 @@ impl OutsideWorld {
     }
 
     fn players(&self) -> MutexGuard<'_, Players> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -5,9 +5,10 @@
 //! once. The controllers publish that truth here, and the API server reads it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
+use parking_lot::Mutex;
 
 /// Why a kubelet does not answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,21 +30,17 @@ struct Outages {
 }
 
 impl NodeReach {
-    fn lock(&self) -> MutexGuard<'_, Outages> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn publish(
         &self,
         kubelets: BTreeMap<String, Unreachable>,
         without_pod_network: BTreeSet<String>,
     ) {
-        *self.lock() = Outages { kubelets, without_pod_network };
+        *self.0.lock() = Outages { kubelets, without_pod_network };
     }
 
     /// `None` if the node's kubelet answers.
     pub fn outage(&self, node: &str) -> Option<Unreachable> {
-        self.lock().kubelets.get(node).copied()
+        self.0.lock().kubelets.get(node).copied()
     }
 
     pub(crate) fn is_host_down(&self, node: &str) -> bool {
@@ -52,6 +49,6 @@ impl NodeReach {
 
     /// False from a switch of the network plugin until the node has booted for the new one.
     pub(crate) fn has_pod_network(&self, node: &str) -> bool {
-        !self.lock().without_pod_network.contains(node)
+        !self.0.lock().without_pod_network.contains(node)
     }
 }

@@ -2,9 +2,10 @@
 //! machines.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
+use parking_lot::{Mutex, MutexGuard};
 use windlass_sim_common::api::ApiService;
 use windlass_sim_common::disruption::{Cause, Kind};
 use windlass_sim_common::faults::Match;
@@ -78,7 +79,7 @@ impl Guest {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, GuestState> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Whether its API answers clients.
@@ -178,6 +179,6 @@ impl Guest {
     }
 
     fn ledger(&self) -> MutexGuard<'_, HostedLedger> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ledger.lock()
     }
 }

@@ -1,9 +1,10 @@
 //! The hosted clusters of a running simulation.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 
 use chrono::TimeDelta;
+use parking_lot::Mutex;
 use windlass_sim_common::api::ApiService;
 use windlass_sim_common::disruption::Disruption;
 use windlass_sim_common::faults::Match;

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use chrono::{DateTime, Utc};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::Value;
 use tokio::sync::Notify;
 use windlass_sim_common::api::{ApiService, HOSTED_PATH};
@@ -99,7 +100,7 @@ impl HostedState {
             (key, Arc::new(Guest::new(api, &cluster.name, Arc::clone(&ledger))))
         };
         let guests = shape.clusters.iter().zip(100..).map(guest).collect();
-        let releases = graph.lock().unwrap_or_else(PoisonError::into_inner).releases.clone();
+        let releases = graph.lock().releases.clone();
         let by_digest = |release: Release| (digest(&release.image()).to_owned(), release);
         Self {
             shape: shape.clone(),
@@ -173,7 +174,7 @@ impl HostedState {
     }
 
     fn engine(&self) -> MutexGuard<'_, Option<u64>> {
-        self.engine_release.lock().unwrap_or_else(PoisonError::into_inner)
+        self.engine_release.lock()
     }
 
     pub(crate) fn new_address(&self) -> String {
@@ -182,10 +183,10 @@ impl HostedState {
     }
 
     pub(crate) fn ledger(&self) -> MutexGuard<'_, HostedLedger> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ledger.lock()
     }
 
     pub(crate) fn seen(&self) -> MutexGuard<'_, HashMap<String, DateTime<Utc>>> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seen.lock()
     }
 }

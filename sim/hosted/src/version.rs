@@ -1,7 +1,7 @@
 //! A hosted cluster's version operator and cluster operators, and the relay of their status to the
 //! management cluster.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use serde_json::{Value, json};
 use windlass_sim_common::clock::{minutes, rfc3339};
@@ -139,7 +139,7 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
     let asked = format!("retrieval {} {}", spec_id(&version), release.version);
     let retrieves = (cx.prompt || cx.elapsed(asked.clone(), cx.paced(RETRIEVAL_SECONDS)))
         && cx.once(format!("{asked} done"));
-    let graph = cx.state.graph.lock().unwrap_or_else(PoisonError::into_inner);
+    let graph = cx.state.graph.lock();
     cx.edit(&CLUSTERVERSIONS, &version, |version| {
         version["status"]["observedGeneration"] = version["metadata"]["generation"].clone();
         if retrieves {

@@ -9,9 +9,10 @@ mod server;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
+use parking_lot::{Mutex, MutexGuard};
 use windlass_sim_common::outside::OutsideWorld;
 use windlass_sim_common::releases::images::{
     ImageName, StoredImage, StoredRepository, signature_tag, sigstore,
@@ -223,7 +224,7 @@ impl Registries {
     }
 
     fn state(&self) -> MutexGuard<'_, RegistryState> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.state.lock()
     }
 }
 

@@ -1,12 +1,13 @@
 //! Commands in a Kube-OVN cluster's containers: OVN tools in database pods, and disk commands in
 //! any pod.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, ready};
+use parking_lot::Mutex;
 use serde_json::Value;
 use windlass_sim_common::clock::SimClock;
 use windlass_sim_common::containers::{Containers, Output};
@@ -49,7 +50,7 @@ impl OvnContainers {
     }
 
     pub(crate) fn kicks(&self) -> Vec<Kick> {
-        self.kicks.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.kicks.lock().clone()
     }
 
     /// Runs `timeout SECONDS bash -c SCRIPT HOST PORT`, if that opens a connection to a Raft port.
@@ -82,7 +83,7 @@ impl OvnContainers {
         let answer = command.await?;
         kick.at = clock.now();
         kick.answer = answer.clone();
-        kicks.lock().unwrap_or_else(PoisonError::into_inner).push(kick);
+        kicks.lock().push(kick);
         Some(answer)
     }
 }

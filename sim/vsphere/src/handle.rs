@@ -1,13 +1,14 @@
 //! The vCenter handle used by tests and the cluster's controllers.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::{fmt, io};
 
 use chrono::TimeDelta;
 use http::{Request, Response};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
+use parking_lot::{Mutex, MutexGuard};
 use windlass_sim_common::api::{ApiService, ConnectionLost, ResponseBody};
 use windlass_sim_common::ingress::Ingress;
 use windlass_sim_common::machine_daemon::Units;
@@ -95,7 +96,7 @@ impl Vcenter {
 
     /// The state, with everything applied that is due.
     pub(crate) fn lock(&self) -> MutexGuard<'_, VcenterState> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.settle();
         state
     }

@@ -5,10 +5,11 @@ use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
-use std::sync::{Arc, Mutex};
 
 use chrono::{DateTime, TimeDelta, Utc};
+use parking_lot::Mutex;
 use windlass_history::report::format::PushLine as _;
 use windlass_sim::{Sim, SimServer};
 use windlass_tests::TIMEOUT;
@@ -120,7 +121,7 @@ impl Script {
         loop {
             let lines = self.lines.clone();
             // A paused clock does not advance while a blocking task runs.
-            let read = move || lines.lock().unwrap().recv_timeout(TIMEOUT);
+            let read = move || lines.lock().recv_timeout(TIMEOUT);
             let line = match tokio::task::spawn_blocking(read).await.unwrap() {
                 Ok(line) => line,
                 Err(RecvTimeoutError::Disconnected) => return ScriptState::Ended,

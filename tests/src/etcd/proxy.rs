@@ -6,9 +6,11 @@ use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
+
+use parking_lot::{Condvar, Mutex};
 
 /// A request's text is found across reads if it is no longer than this.
 const LONGEST_TEXT: usize = 1024;
@@ -59,18 +61,18 @@ impl EtcdProxy {
     /// connection closes instead. This needs plain HTTP.
     pub fn swallow_answer(&self, text: &str) {
         assert!((1..=LONGEST_TEXT).contains(&text.len()), "{text:?}");
-        let mut texts = self.orders.texts.lock().expect("no thread panicked");
+        let mut texts = self.orders.texts.lock();
         texts.push(text.to_owned());
     }
 
     /// Calls `hook` with the text of each request before the member gets it. This needs plain HTTP.
     pub fn before_each(&self, hook: impl FnMut(&str) + Send + 'static) {
-        *self.orders.hook.lock().expect("no thread panicked") = Some(Box::new(hook));
+        *self.orders.hook.lock() = Some(Box::new(hook));
     }
 
     /// A cut that closes no connection: what was sent arrives afterwards, as TCP would deliver it.
     pub fn set_stalled(&self, is_stalled: bool) {
-        *self.orders.is_stalled.lock().expect("no thread panicked") = is_stalled;
+        *self.orders.is_stalled.lock() = is_stalled;
         self.orders.healed.notify_all();
     }
 
@@ -85,7 +87,7 @@ impl EtcdProxy {
 
     /// Cuts just before the next request that contains `text`. This needs plain HTTP.
     pub fn cut_at(&self, text: &str) {
-        *self.orders.cut_at.lock().expect("no thread panicked") = Some(text.to_owned());
+        *self.orders.cut_at.lock() = Some(text.to_owned());
     }
 
     pub fn heal(&self) {
@@ -138,7 +140,7 @@ impl Drop for EtcdProxy {
 
 impl ProxyOrders {
     fn passes(&self, request: &[u8]) -> bool {
-        let mut cut_at = self.cut_at.lock().expect("no thread panicked");
+        let mut cut_at = self.cut_at.lock();
         let is_due = |text: &mut String| String::from_utf8_lossy(request).contains(&*text);
         let is_due = cut_at.take_if(is_due).is_some();
         let is_cut = self.is_cut.fetch_or(is_due, Ordering::SeqCst) || is_due;
@@ -147,12 +149,11 @@ impl ProxyOrders {
     }
 
     fn outwait_stall(&self) {
-        let is_stalled = self.is_stalled.lock().expect("no thread panicked");
-        drop(self.healed.wait_while(is_stalled, |is_stalled| *is_stalled));
+        self.healed.wait_while(&mut self.is_stalled.lock(), |is_stalled| *is_stalled);
     }
 
     fn take_match(&self, request: &[u8]) -> bool {
-        let mut texts = self.texts.lock().expect("no thread panicked");
+        let mut texts = self.texts.lock();
         let found = texts.iter().position(|text| {
             let mut parts = request.windows(text.len());
             parts.any(|part| part == text.as_bytes())
@@ -175,7 +176,7 @@ fn relay(client: &TcpStream, member: &TcpStream, orders: &ProxyOrders) -> io::Re
                 }
                 request.drain(..request.len().saturating_sub(LONGEST_TEXT));
                 request.extend(bytes);
-                if let Some(hook) = &mut *orders.hook.lock().expect("no thread panicked") {
+                if let Some(hook) = &mut *orders.hook.lock() {
                     hook(&String::from_utf8_lossy(&request));
                 }
                 if !is_doomed.load(Ordering::SeqCst) && orders.take_match(&request) {

@@ -8,7 +8,7 @@ mod objects;
 use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
@@ -23,6 +23,7 @@ use hyper::body::{Bytes, Frame, Incoming};
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use kube::config::{KubeConfigOptions, Kubeconfig};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
@@ -97,12 +98,8 @@ impl HeavyCluster {
     }
 
     pub fn link(&self) -> MutexGuard<'_, Link> {
-        lock(&self.front.link)
+        self.front.link.lock()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Front {
@@ -148,7 +145,7 @@ impl Front {
         }
         let is_pods = request.uri().path() == PODS;
         let mut payload = self.payload(request).await?;
-        let mut link = lock(&self.link);
+        let mut link = self.link.lock();
         link.responses.push(SentResponse {
             uri,
             plain_bytes: payload.plain_bytes.unwrap_or(payload.body.len()),
@@ -169,7 +166,7 @@ impl Front {
         let uri = request.uri().to_string();
         let accepted = request.headers().get(ACCEPT_ENCODING);
         let accepts_gzip = accepted.is_some_and(|it| it == "gzip");
-        let known = lock(&self.pages).get(&uri).cloned();
+        let known = self.pages.lock().get(&uri).cloned();
         if let Some(page) = known.filter(|_| accepts_gzip) {
             return Ok(page);
         }
@@ -184,7 +181,7 @@ impl Front {
             payload.body = encoder.finish()?.into();
             // A watch needs a recent `resourceVersion`.
             if !uri.starts_with(NODES) {
-                lock(&self.pages).insert(uri, payload.clone());
+                self.pages.lock().insert(uri, payload.clone());
             }
         }
         Ok(payload)

@@ -1,10 +1,11 @@
 //! Another actor undoes the run's temporary changes.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use windlass_engine::{AttemptHook, AttemptInfo, Before, RunEnd};
 use windlass_sim::SimClock;
@@ -44,7 +45,7 @@ pub fn undo_every_change(proof: &Proof) {
         });
         let meddler = async {
             cue.reached.notified().await;
-            let change = cue.changes.lock().expect("no panic").remove(case.change);
+            let change = cue.changes.lock().remove(case.change);
             // No actor can meddle while the API is down.
             clusters.undo(&change).await.ok()?;
             let restored = tokio::time::timeout(PATIENCE, change.in_force()).await;
@@ -87,7 +88,7 @@ fn assert_reported(cluster: &TestCluster, change: &Change, what: &str) {
 /// One case for each step of an undisturbed run and each change that is in force at its start.
 pub(super) fn cases(cluster: &TestCluster, observer: &Observer) -> Vec<(String, Case)> {
     let disruptions = cluster.sim.disruptions();
-    let steps = observer.steps.lock().expect("no panic");
+    let steps = observer.steps.lock();
     let mut cases = Vec::new();
     for (attempt, step) in steps.iter().enumerate() {
         for (index, change) in step.changes.iter().enumerate() {
@@ -132,7 +133,7 @@ impl Observer {
     }
 
     pub(super) fn note(&self, info: &AttemptInfo) {
-        self.steps.lock().expect("no panic").push(Step {
+        self.steps.lock().push(Step {
             at: self.clock.now(),
             activity: info.activity.clone(),
             changes: self.clusters.changes(),
@@ -153,7 +154,7 @@ struct Cue {
 impl AttemptHook for Cue {
     fn before(&self, _: &AttemptInfo) -> Before {
         if self.seen.fetch_add(1, Ordering::Relaxed) == self.at {
-            *self.changes.lock().expect("no panic") = self.clusters.changes();
+            *self.changes.lock() = self.clusters.changes();
             self.reached.notify_one();
         }
         Before::Proceed

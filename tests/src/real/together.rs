@@ -1,10 +1,10 @@
 //! Runs cases concurrently, since they mostly wait for elections and rollouts.
 
-use std::sync::{Mutex, PoisonError};
 use std::thread;
 
 use anyhow::{Result, ensure};
 use futures::future::LocalBoxFuture;
+use parking_lot::Mutex;
 
 /// This many clusters keep two cores busy without missing election timeouts.
 const AT_ONCE: usize = 8;
@@ -27,21 +27,18 @@ pub fn try_all(cases: &[Case]) -> Result<()> {
         for _ in 0..AT_ONCE {
             scope.spawn(|| {
                 loop {
-                    let case = next.lock().unwrap_or_else(PoisonError::into_inner).next();
+                    let case = next.lock().next();
                     let Some((name, run)) = case else { return };
                     let started = std::time::Instant::now();
                     if let Err(error) = alone(*run) {
-                        failed
-                            .lock()
-                            .unwrap_or_else(PoisonError::into_inner)
-                            .push(format!("{name}: {error:#}"));
+                        failed.lock().push(format!("{name}: {error:#}"));
                     }
                     println!("{name}: {:.0} s", started.elapsed().as_secs_f64());
                 }
             });
         }
     });
-    let failed = failed.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let failed = failed.into_inner();
     ensure!(failed.is_empty(), "{} failed:\n{}", failed.len(), failed.join("\n\n"));
     Ok(())
 }

@@ -6,10 +6,11 @@
 //! `WINDLASS_SOAK=N` multiplies the seeded single-crash cases by N; `WINDLASS_SEED=N` repeats one.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::FutureExt as _;
+use parking_lot::Mutex;
 use windlass_engine::journal::{Journal, MemoryJournal};
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, CommandId, Event};
 use windlass_sim::Rng;
@@ -84,7 +85,7 @@ struct DieBefore {
 
 impl AttemptHook for DieBefore {
     fn before(&self, info: &AttemptInfo) -> Before {
-        if !self.met.lock().unwrap_or_else(PoisonError::into_inner).insert(info.attempt.command) {
+        if !self.met.lock().insert(info.attempt.command) {
             return Before::Proceed;
         }
         self.journal.fail_after(0);

@@ -5,13 +5,14 @@
 //! Catches: the quorum guard and the wait for members are missing. Also fails if a member is
 //! partitioned within an election timer of the next step, which is undetectable.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use chrono::{DateTime, TimeDelta, Utc};
 use futures::FutureExt as _;
+use parking_lot::Mutex;
 use windlass_engine::{AttemptHook, AttemptInfo, Before};
 use windlass_sim::ovn_central::{Database, KubeOvn};
 use windlass_sim::{Audit, SimClock};
@@ -69,7 +70,7 @@ impl AttemptHook for InjectFault {
         let now = info.activity == self.moment.step
             && self.kube_ovn.accepted_kicks().len() == self.moment.kicks;
         if now && !self.struck.swap(true, Ordering::Relaxed) {
-            *self.at.lock().unwrap_or_else(PoisonError::into_inner) = Some(self.clock.now());
+            *self.at.lock() = Some(self.clock.now());
             self.set(true);
             if self.blow == MemberFault::CutOff {
                 // A member seen within an election timer is indistinguishable from a live one.
@@ -112,7 +113,7 @@ impl InjectFault {
     }
 
     fn at(&self) -> Option<DateTime<Utc>> {
-        *self.at.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.at.lock()
     }
 }
 

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::Value;
@@ -68,12 +69,12 @@ impl HookReceiver {
     /// Each answer is a status and any headers. The last one repeats; the default is 200.
     pub fn answer(&self, hook: &str, answers: &[&str]) {
         let answers = answers.iter().map(|answer| (*answer).to_owned()).collect();
-        let mut log = self.log.lock().expect("no thread has panicked");
+        let mut log = self.log.lock();
         log.answers.insert(format!("/{hook}/{URL_SECRET}"), answers);
     }
 
     pub fn all(&self) -> Vec<ReceivedPost> {
-        self.log.lock().expect("no thread has panicked").posts.clone()
+        self.log.lock().posts.clone()
     }
 
     pub fn posts(&self, hook: &str) -> Vec<ReceivedPost> {
@@ -127,7 +128,7 @@ fn exchange(stream: impl Read + Write, log: &Mutex<ReceiverLog>) -> io::Result<(
     let mut body = String::new();
     (&mut stream).take(length.unwrap_or(0)).read_to_string(&mut body)?;
     let answer = {
-        let mut log = log.lock().expect("no thread has panicked");
+        let mut log = log.lock();
         log.posts.push(ReceivedPost { path: path.clone(), headers, body });
         match log.answers.get_mut(&path) {
             Some(answers) if answers.len() > 1 => answers.remove(0),

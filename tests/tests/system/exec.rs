@@ -4,12 +4,13 @@
 //! Catches: stderr is sent on the stdout channel; any exit code is read as 1; a reset after the
 //! effect is reported as one before it.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use windlass_cluster::command::CommandOutput;
 use windlass_cluster::exec::{CommandEffect, Exec};
@@ -28,7 +29,7 @@ struct Shell {
 
 impl Shell {
     fn ran(&self) -> MutexGuard<'_, Vec<String>> {
-        self.ran.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ran.lock()
     }
 }
 

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use chrono::TimeDelta;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use tower::ServiceExt as _;
@@ -71,7 +72,7 @@ impl Laptop {
                 let is_look =
                     request.method() == "GET" && request.uri().path().ends_with("/leases/windlass");
                 let answer = service.oneshot(request).await.map_err(std::io::Error::other);
-                let surprise = hook.lock().expect("no panic").take_if(|_| is_look);
+                let surprise = hook.lock().take_if(|_| is_look);
                 if let Some(surprise) = surprise {
                     surprise();
                 }
@@ -124,7 +125,7 @@ impl Laptop {
     }
 
     fn surprise(&self, surprise: impl FnOnce() + Send + 'static) {
-        *self.surprise.lock().expect("no panic") = Some(Box::new(surprise));
+        *self.surprise.lock() = Some(Box::new(surprise));
     }
 }
 

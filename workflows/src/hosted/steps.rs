@@ -1,9 +1,9 @@
 //! What the workflows on a hosted cluster share.
 
 use std::ops::Deref;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use windlass_activities::card::Spread;
 use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::etcd::CheckEtcd;
@@ -102,11 +102,11 @@ impl<T: Clone> Latest<T> {
     }
 
     pub(super) fn set(&self, found: T) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = found;
+        *self.0.lock() = found;
     }
 
     pub(super) fn get(&self) -> T {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 }
 

@@ -1,8 +1,7 @@
 //! The limited live migration, in either direction: the network operator drives it, and the run
 //! follows its phases.
 
-use std::sync::{Mutex, PoisonError};
-
+use parking_lot::Mutex;
 use windlass_activities::network::check::MigrationReport;
 use windlass_activities::network::live::{
     ANNOTATION, AwaitLivePhase, EndLiveMigration, LivePhase, StartLiveMigration,
@@ -74,7 +73,7 @@ async fn back_up_and_start(
     let Migration { run, from, to, .. } = *migration;
     let rollouts = migration.await_time_for_rollouts().await?;
     let before = Mutex::new(check_and_back_up(migration).await?);
-    let latest = || before.lock().unwrap_or_else(PoisonError::into_inner);
+    let latest = || before.lock();
     let rollouts = rollouts.checking(|_| async {
         migration.recheck_and_back_up("in-first-window").await?;
         let now = check_and_back_up(migration).await?;

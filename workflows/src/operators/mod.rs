@@ -10,8 +10,9 @@ mod products;
 mod slot;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use windlass_activities::operators::act::OperatorHolds;
 use windlass_activities::operators::{Forecast, OperatorForecast, OperatorSettings};
 use windlass_activities::release::Minor;
@@ -70,7 +71,7 @@ struct ProgressState {
 
 impl Progress {
     fn get(&self) -> MutexGuard<'_, ProgressState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,9 +1,9 @@
 //! The database files on a node's disk. Those of an earlier membership keep it from joining.
 
 use std::net::IpAddr;
-use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::MutexGuard;
 use windlass_activities::gone::GoneNode;
 use windlass_activities::ovn_central::Database;
 use windlass_activities::ovn_central::check::Leaving;
@@ -83,7 +83,7 @@ impl Central<'_> {
 
     /// Never held across an await.
     fn joining_look(&self) -> MutexGuard<'_, Option<JoiningLook>> {
-        self.last_look.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last_look.lock()
     }
 
     /// Closed Raft ports stop the run. So do old files, unless it may move them. Returns whether

@@ -2,8 +2,9 @@
 //! and a step settles the accounts before and after each disruption, and at every ending.
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::openshift::accounts::{
     NodeLedger, Opened, ReadNodes, ReportUnasked, Unasked, WatchNodes,
@@ -192,6 +193,6 @@ impl Accounts {
 
     /// Never held across an await.
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

@@ -24,8 +24,9 @@
 mod pool;
 
 use std::collections::BTreeSet;
-use std::sync::MutexGuard;
 use std::time::Duration;
+
+use parking_lot::MutexGuard;
 
 pub(crate) use pool::{Lane, RollingPool};
 use windlass_activities::openshift::estimate::{ENOUGH, Estimates};

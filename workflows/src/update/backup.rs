@@ -1,8 +1,8 @@
 //! `--etcd-backup` in an update: each hop starts with a recent backup.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use windlass_engine::{Timestamp, WorkflowResult};
 
 use super::settings::UpdateSettings;
@@ -39,7 +39,7 @@ pub(super) async fn back_up_before(
     let Some(backup) = &settings.etcd_backup else {
         return Ok(());
     };
-    let last = || last.0.lock().unwrap_or_else(PoisonError::into_inner);
+    let last = || last.0.lock();
     let taken = *last();
     let began = run.now();
     let holds = if taken.slow > 0 { SLOW_HOLDS } else { HOLDS };

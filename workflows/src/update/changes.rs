@@ -2,8 +2,8 @@
 //! No pool is unpaused before the last one is done, so a later change reaches no node unasked.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use windlass_activities::openshift::pool::{FindPools, PoolState};
 use windlass_activities::openshift::return_pool::PoolReturned;
 use windlass_activities::openshift::settle_pool::SettlePool;
@@ -236,7 +236,7 @@ impl Changes {
 
     /// Never held across an await.
     fn endings(&self) -> MutexGuard<'_, Endings> {
-        self.endings.lock().unwrap_or_else(PoisonError::into_inner)
+        self.endings.lock()
     }
 }
 

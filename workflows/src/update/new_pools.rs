@@ -2,8 +2,9 @@
 //! pools, or when it ends.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use windlass_activities::openshift::pool::{FindPools, PoolState};
 use windlass_activities::update::new_pools::{PauseNewPools, WatchNewPools};
 use windlass_cluster::PoolName;
@@ -74,6 +75,6 @@ impl KnownPools {
     }
 
     fn get(&self) -> MutexGuard<'_, Option<BTreeSet<PoolName>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

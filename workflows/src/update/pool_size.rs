@@ -1,8 +1,7 @@
 //! How many of a pool's nodes may be down at once. The step that starts nodes refuses more than
 //! was approved, and the pool's gate then asks again, unless a recheck has done so by day.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
+use parking_lot::{Mutex, MutexGuard};
 use windlass_activities::openshift::max_unavailable::{PoolSizes, exceeds, not_approved};
 use windlass_activities::openshift::pool::{FindPools, PoolState};
 use windlass_activities::openshift::recheck::accepted_size;
@@ -46,7 +45,7 @@ impl<'a> ApprovedSize<'a> {
     }
 
     pub(super) fn of_all_pools(&self) -> MutexGuard<'a, PoolSizes> {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner)
+        self.all.lock()
     }
 
     /// For the step that starts the pool's nodes.

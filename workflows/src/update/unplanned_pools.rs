@@ -1,8 +1,7 @@
 //! The pools that an update pauses, although it expects no rollout of them: they had no nodes, or
 //! did not exist, when it listed the pools.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
+use parking_lot::{Mutex, MutexGuard};
 use windlass_activities::openshift::pool::{FindPools, PoolState};
 use windlass_cluster::PoolName;
 use windlass_engine::WorkflowResult;
@@ -119,6 +118,6 @@ impl<'a> UnplannedPools<'a> {
     }
 
     fn paused(&self) -> MutexGuard<'_, Vec<PoolState>> {
-        self.paused.lock().unwrap_or_else(PoisonError::into_inner)
+        self.paused.lock()
     }
 }

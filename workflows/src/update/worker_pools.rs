@@ -1,9 +1,9 @@
 //! What the gates and rollouts of all pools in an update share.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 
+use parking_lot::Mutex;
 use windlass_activities::openshift::pool::PoolState;
 use windlass_activities::release::Release;
 use windlass_activities::update::canary::Wave;

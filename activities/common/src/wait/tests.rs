@@ -46,7 +46,7 @@ async fn check(
 
 fn texts(progress: &ProgressLog) -> Vec<String> {
     // List timing varies; with a fast server they finish before the first evaluation.
-    progress.lock().unwrap().iter().filter(|text| *text != READING).cloned().collect()
+    progress.lock().iter().filter(|text| *text != READING).cloned().collect()
 }
 
 fn degrade(server: &FakeApiServer, status: &str) {

@@ -246,7 +246,7 @@ mod tests {
         // Now the pod has been deleted, so the silence may come from that.
         let again = tokio::time::timeout(minutes(5), step.restart(&cx, &cluster));
         assert!(again.await.is_err());
-        let said = progress.lock().unwrap().concat();
+        let said = progress.lock().concat();
         assert!(said.contains("may have cut it off"), "{said}");
     }
 }

@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use parking_lot::Mutex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use serde_json::value::{RawValue, to_raw_value};
 use windlass_cluster::NodeName;
@@ -67,7 +68,7 @@ impl Serialize for NodeMarks {
 impl<'de> Deserialize<'de> for NodeMarks {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let text = String::deserialize(from)?;
-        let mut parsed = PARSED.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut parsed = PARSED.lock();
         if let Some((_, marks)) = parsed.as_ref().filter(|(known, _)| *known == text) {
             return Ok(marks.clone());
         }

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, StatusCode, header};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 use windlass_cluster::http_get::why_unanswered;
 use windlass_cluster::outside::{Service, ServiceResponse, ServiceTrust};
@@ -231,7 +231,7 @@ impl<'a> Registries<'a> {
 
     /// Never held across an await.
     fn known(&self) -> MutexGuard<'_, Known<'a>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 
     /// The body of what is at `path` below a repository.

@@ -1,9 +1,9 @@
 //! Waits that end at a gate if they take too long, and those that need no InstallPlan.
 
 use std::ops::ControlFlow;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use semver::Version;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{Conditions as _, Status};
@@ -58,7 +58,7 @@ pub(super) async fn until<T: Send, F: Future<Output = Look<T>> + Send>(
         let mut reasons = match look().await? {
             ControlFlow::Continue(reasons) => reasons,
             ControlFlow::Break(found) => {
-                *result.lock().unwrap_or_else(PoisonError::into_inner) = Some(found);
+                *result.lock() = Some(found);
                 return Ok(Verdict::from_reasons(Vec::new(), || "ready".to_owned()));
             }
         };
@@ -73,7 +73,7 @@ pub(super) async fn until<T: Send, F: Future<Output = Look<T>> + Send>(
         Ok(Verdict::NotYet { reasons })
     };
     poll::until_met(cx, samples, &|| Box::pin(observe())).await?;
-    let result = result.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let result = result.lock().take();
     result.ok_or_else(|| ActivityError::transient("no-result", "the wait ended without a result"))
 }
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::{ApiState, Cluster};
 use windlass_common::card::ClusterActivity;
@@ -48,7 +49,7 @@ impl WatchReporter {
     pub(super) fn context(&self) -> ActivityContext<Cluster> {
         let Self { cx, latest } = self.clone();
         self.cx.clone().with_details(Arc::new(move |text: String, details: Json| {
-            let mut latest = latest.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut latest = latest.lock();
             latest.0.clone_from(&text);
             latest.1.report = details.to().unwrap_or_default();
             cx.progress_with(text, &latest.1);
@@ -56,7 +57,7 @@ impl WatchReporter {
     }
 
     pub(super) fn set<T: PartialEq>(&self, part: fn(&mut WatchReport) -> &mut T, value: T) {
-        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut latest = self.latest.lock();
         let (text, report) = &mut *latest;
         if *part(report) != value {
             *part(report) = value;

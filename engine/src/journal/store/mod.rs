@@ -10,9 +10,11 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use super::frame::{self, FrameCheck};
 use super::heads::Head;
@@ -120,7 +122,7 @@ impl DerivedStore {
     pub(crate) fn report(&self) -> &StoreReport {
         self.report.get_or_init(|| {
             self.try_send(StoreRequest::Open);
-            let reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
+            let reports = self.reports.lock();
             // It may time out on one store and then create another.
             reports.recv_timeout(self.timeout * 2).unwrap_or_else(|_| {
                 self.given_up.store(true, Ordering::Relaxed);
@@ -235,11 +237,11 @@ impl Drop for DerivedStore {
 
 impl StoreSignals {
     fn durable(&self) -> Durable {
-        *self.durable.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.durable.lock()
     }
 
     fn set(&self, durable: Durable) {
-        *self.durable.lock().unwrap_or_else(PoisonError::into_inner) = durable;
+        *self.durable.lock() = durable;
     }
 }
 

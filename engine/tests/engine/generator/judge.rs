@@ -48,7 +48,7 @@ fn check_replays(case: &Case, history: &[Record], ledger: &mut Ledger) {
             let holds = foretells(&step, after, ledger.states[&last.run].ended.as_ref());
             ledger.check(holds, "a replay leads to what came next", length);
         }
-        check_beliefs(&step, &mut build.beliefs.lock().unwrap(), ledger);
+        check_beliefs(&step, &mut build.beliefs.lock(), ledger);
     }
 }
 

@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
 use windlass_engine::context::StepCall;
 use windlass_engine::{
     ActivityError, Approval, Effect, Either, Gate, Registry, RetryPolicy, WorkflowContext,
@@ -77,7 +78,7 @@ impl Build {
                 }
             }
             let polled = whole.as_mut().poll(cx);
-            *self.beliefs.lock().unwrap() = walk.state().beliefs.clone();
+            *self.beliefs.lock() = walk.state().beliefs.clone();
             polled
         })
         .await
@@ -114,7 +115,7 @@ impl Drop for Waiting<'_> {
 
 impl Walk {
     fn state(&self) -> MutexGuard<'_, WalkState> {
-        self.state.lock().unwrap()
+        self.state.lock()
     }
 
     async fn whole(&self, root: &Node) -> WorkflowResult<(u64, u64)> {

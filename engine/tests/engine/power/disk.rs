@@ -6,8 +6,9 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use rustix::io::Errno;
 use windlass_engine::journal::{FileSystem, Media, MediaFile};
 
@@ -149,33 +150,33 @@ impl Disk {
 
     /// Injects a fault.
     pub(crate) fn trouble(&self, what: FaultKind, at: usize, lasting: bool) {
-        self.lock().trouble = Some(DiskFault { what, at, lasting });
+        self.0.lock().trouble = Some(DiskFault { what, at, lasting });
     }
 
     /// Clears the fault; its effects remain.
     pub(crate) fn heal(&self) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         (state.trouble, state.off) = (None, false);
     }
 
     /// Sets a callback for each sync; a slow disk advances the clock here.
     pub(crate) fn at_each_sync(&self, act: impl Fn() + Send + Sync + 'static) {
-        self.lock().on_sync = Arc::new(act);
+        self.0.lock().on_sync = Arc::new(act);
     }
 
     /// Whether the disk has frozen.
     pub(crate) fn is_off(&self) -> bool {
-        self.lock().off
+        self.0.lock().off
     }
 
     /// All calls so far.
     pub(crate) fn calls(&self) -> Vec<Call> {
-        self.lock().calls.clone()
+        self.0.lock().calls.clone()
     }
 
     /// How a transient fault has struck, given whether the caller has noticed it.
     pub(crate) fn strike_of(&self, what: FaultKind, is_noticed: bool) -> Strike {
-        let state = self.lock();
+        let state = self.0.lock();
         let mut later = state.calls.iter().skip_while(|call| !call.failed).skip(1);
         if !is_noticed {
             Strike::Missed
@@ -188,14 +189,14 @@ impl Disk {
 
     /// Cuts the power, keeping synced data and a random part of the rest.
     pub(crate) fn cut_power(&self) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.lose_power();
         state.show_all();
     }
 
     /// The synced data only: the least that a power cut would leave.
     pub(crate) fn stable_files(&self) -> BTreeMap<PathBuf, Vec<u8>> {
-        let state = self.lock();
+        let state = self.0.lock();
         let files = state.stable.iter().filter_map(|(path, node)| match node {
             Node::File(file) => Some((path.clone(), state.files[*file].stable.clone())),
             Node::Directory => None,
@@ -211,10 +212,6 @@ impl Disk {
             file,
             handle: state.handles - 1,
         })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap()
     }
 }
 
@@ -362,7 +359,7 @@ fn clear(dir: &Path, shown: &Names, keep_store: bool) {
 
 impl Media for Disk {
     fn create_dir(&self, path: &Path) -> io::Result<()> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.begin(Op::CreateDir, path, None).map_err(FaultKind::errno)?;
         fs::create_dir(path)?;
         state.name(path, Some(Node::Directory));
@@ -370,7 +367,7 @@ impl Media for Disk {
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let handle = state.handles;
         state.begin(Op::Create, path, Some(handle)).map_err(FaultKind::errno)?;
         if state.shown.contains_key(path) {
@@ -384,7 +381,7 @@ impl Media for Disk {
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let handle = state.handles;
         state.begin(Op::Open, path, Some(handle)).map_err(FaultKind::errno)?;
         let Some(Node::File(file)) = state.shown.get(path).copied() else {
@@ -394,7 +391,7 @@ impl Media for Disk {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.begin(Op::Remove, path, None).map_err(FaultKind::errno)?;
         fs::remove_file(path)?;
         state.name(path, None);
@@ -402,7 +399,7 @@ impl Media for Disk {
     }
 
     fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.begin(Op::Exchange, other, None).map_err(FaultKind::errno)?;
         FileSystem.exchange(one, other)?;
         let pair = [one.to_owned(), other.to_owned()];
@@ -414,10 +411,16 @@ impl Media for Disk {
     }
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
-        let files: Vec<PathBuf> =
-            self.lock().shown.keys().filter(|name| name.parent() == Some(path)).cloned().collect();
+        let files: Vec<PathBuf> = self
+            .0
+            .lock()
+            .shown
+            .keys()
+            .filter(|name| name.parent() == Some(path))
+            .cloned()
+            .collect();
         files.iter().try_for_each(|file| self.remove(file))?;
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.begin(Op::Remove, path, None).map_err(FaultKind::errno)?;
         fs::remove_dir(path)?;
         state.name(path, None);
@@ -425,7 +428,7 @@ impl Media for Disk {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.begin(Op::SyncDir, path, None).map_err(FaultKind::errno)?;
         state.exchanged.take_if(|[one, _]| one.parent() == Some(path));
         let renames = std::mem::take(&mut state.renames);
@@ -449,7 +452,7 @@ struct OpenFile {
 
 impl OpenFile {
     fn begin(&self, op: Op) -> (MutexGuard<'_, State>, Result<(), FaultKind>) {
-        let mut state = self.disk.lock();
+        let mut state = self.disk.0.lock();
         let started = state.begin(op, &self.path, Some(self.handle));
         (state, started)
     }

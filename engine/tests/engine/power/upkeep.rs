@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::{DiskJournal, Journal, JournalReader};
@@ -24,7 +25,7 @@ pub(crate) struct FakeWorld(Mutex<Vec<String>>);
 
 impl FakeWorld {
     pub(crate) fn done(&self) -> Vec<String> {
-        self.0.lock().unwrap().clone()
+        self.0.lock().clone()
     }
 
     fn times(&self, name: &str) -> usize {
@@ -54,7 +55,7 @@ macro_rules! doing {
                 if self.0 == "flaky" && cx.attempt().number == 1 {
                     return Err(ActivityError::transient("busy", "try again"));
                 }
-                cx.world().0.lock().unwrap().push(self.0);
+                cx.world().0.lock().push(self.0);
                 Ok(cx.attempt().number)
             }
 
@@ -133,7 +134,7 @@ impl DurabilityCheck {
 
     /// The attempts that began too early.
     pub(crate) fn premature(&self) -> Vec<String> {
-        self.premature.lock().unwrap().clone()
+        self.premature.lock().clone()
     }
 
     fn is_on_disk(&self, info: &AttemptInfo) -> bool {
@@ -167,7 +168,7 @@ fn restore(files: &BTreeMap<PathBuf, Vec<u8>>, from: &Path, to: &Path) {
 impl AttemptHook for DurabilityCheck {
     fn before(&self, info: &AttemptInfo) -> Before {
         if !self.is_on_disk(info) {
-            self.premature.lock().unwrap().push(format!("{info:?}"));
+            self.premature.lock().push(format!("{info:?}"));
         }
         Before::Proceed
     }

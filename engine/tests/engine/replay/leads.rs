@@ -48,12 +48,12 @@ async fn foreign(_: WorkflowContext, (): ()) -> WorkflowResult<()> {
 }
 
 async fn keeps_a_waker(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
-    let kept = Arc::new(std::sync::Mutex::new(None));
+    let kept = Arc::new(parking_lot::Mutex::new(None));
     let stray = kept.clone();
     ctx.race(
         ctx.run(echo("a")),
         std::future::poll_fn(move |cx| {
-            *stray.lock().unwrap() = Some(cx.waker().clone());
+            *stray.lock() = Some(cx.waker().clone());
             std::task::Poll::<()>::Pending
         }),
     )

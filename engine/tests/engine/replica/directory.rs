@@ -5,8 +5,9 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use windlass_engine::NewEvent;
 use windlass_engine::journal::{FileSystem, JournalReader, Media, MediaFile};
 use windlass_engine::replica::{
@@ -35,7 +36,7 @@ struct DiskFile {
 impl Disk {
     /// Truncates every file to its synced length.
     fn cut_power(&self) {
-        for (path, length) in &self.0.lock().unwrap().lengths {
+        for (path, length) in &self.0.lock().lengths {
             fs::OpenOptions::new()
                 .write(true)
                 .open(path)
@@ -45,11 +46,11 @@ impl Disk {
     }
 
     fn fail_syncs(&self, count: u32) {
-        self.0.lock().unwrap().failing = count;
+        self.0.lock().failing = count;
     }
 
     fn file(&self, inner: Box<dyn MediaFile>, path: &Path, synced: u64) -> Box<dyn MediaFile> {
-        self.0.lock().unwrap().lengths.entry(path.to_owned()).or_insert(synced);
+        self.0.lock().lengths.entry(path.to_owned()).or_insert(synced);
         Box::new(DiskFile { inner, path: path.to_owned(), disk: self.clone() })
     }
 }
@@ -68,7 +69,7 @@ impl Media for Disk {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.0.lock().unwrap().lengths.remove(path);
+        self.0.lock().lengths.remove(path);
         FileSystem.remove(path)
     }
 
@@ -83,7 +84,7 @@ impl MediaFile for DiskFile {
     }
 
     fn sync_data(&mut self) -> io::Result<()> {
-        let mut synced = self.disk.0.lock().unwrap();
+        let mut synced = self.disk.0.lock();
         if synced.failing > 0 {
             synced.failing -= 1;
             return Err(io::Error::other("the disk is gone"));

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use windlass_engine::journal::{DiskJournal, Journal, JournalOptions};
 use windlass_engine::replica::{
@@ -48,7 +49,7 @@ struct Inner {
 impl MemoryReplica {
     /// Queues faults for the next calls.
     pub(crate) fn plan(&self, faults: &[Fault]) {
-        self.0.faults.lock().unwrap().extend(faults);
+        self.0.faults.lock().extend(faults);
     }
 
     pub(crate) fn unblock(&self) {
@@ -56,34 +57,34 @@ impl MemoryReplica {
     }
 
     pub(crate) fn records(&self) -> Vec<Record> {
-        self.0.records.lock().unwrap().clone()
+        self.0.records.lock().clone()
     }
 
     /// Makes it size-limited: it drops ended runs, and has already dropped `gone`.
     pub(crate) fn releasing_ended(self, gone: &[RunId]) -> Self {
-        *self.0.gone.lock().unwrap() = Some(gone.iter().copied().collect());
+        *self.0.gone.lock() = Some(gone.iter().copied().collect());
         self
     }
 
     pub(crate) fn gone(&self) -> Vec<RunId> {
-        self.0.gone.lock().unwrap().iter().flatten().copied().collect()
+        self.0.gone.lock().iter().flatten().copied().collect()
     }
 
     pub(crate) fn holding(self, records: &[Record]) -> Self {
-        self.0.records.lock().unwrap().extend_from_slice(records);
+        self.0.records.lock().extend_from_slice(records);
         self
     }
 
     pub(crate) fn empty(&self) {
-        self.0.records.lock().unwrap().clear();
+        self.0.records.lock().clear();
     }
 
     pub(crate) fn calls(&self) -> u64 {
-        *self.0.calls.lock().unwrap()
+        *self.0.calls.lock()
     }
 
     pub(crate) fn required(&self) -> Option<bool> {
-        *self.0.required.lock().unwrap()
+        *self.0.required.lock()
     }
 
     /// Each run's events in sequence; fails on a gap or duplicate.
@@ -92,8 +93,8 @@ impl MemoryReplica {
     }
 
     async fn fault(&self) -> Fault {
-        *self.0.calls.lock().unwrap() += 1;
-        let fault = self.0.faults.lock().unwrap().pop_front().unwrap_or(Fault::None);
+        *self.0.calls.lock() += 1;
+        let fault = self.0.faults.lock().pop_front().unwrap_or(Fault::None);
         if fault == Fault::Hang {
             self.0.go.notified().await;
         }
@@ -111,8 +112,8 @@ impl ReplicaTarget for MemoryReplica {
             if self.fault().await == Fault::Before {
                 return Err(ReplicaError::trouble("not reachable"));
             }
-            let vouches = *self.0.required.lock().unwrap() == Some(true);
-            *self.0.required.lock().unwrap() = Some(required && vouches);
+            let vouches = *self.0.required.lock() == Some(true);
+            *self.0.required.lock() = Some(required && vouches);
             let mut held = ReplicaContents::default();
             self.records()
                 .iter()
@@ -129,12 +130,12 @@ impl ReplicaTarget for MemoryReplica {
         ended: BTreeSet<RunId>,
     ) -> BoxFuture<'_, Result<BTreeSet<RunId>, ReplicaError>> {
         async move {
-            let mut gone = self.0.gone.lock().unwrap();
+            let mut gone = self.0.gone.lock();
             let Some(gone) = gone.as_mut() else {
                 return Ok(BTreeSet::new());
             };
             gone.extend(&ended);
-            self.0.records.lock().unwrap().retain(|record| !ended.contains(&record.run));
+            self.0.records.lock().retain(|record| !ended.contains(&record.run));
             Ok(ended)
         }
         .boxed()
@@ -142,7 +143,7 @@ impl ReplicaTarget for MemoryReplica {
 
     fn vouch(&mut self) -> BoxFuture<'_, Result<(), ReplicaError>> {
         async move {
-            *self.0.required.lock().unwrap() = Some(true);
+            *self.0.required.lock() = Some(true);
             Ok(())
         }
         .boxed()
@@ -156,7 +157,7 @@ impl ReplicaTarget for MemoryReplica {
                 Fault::Half => records.len() / 2,
                 Fault::None | Fault::After | Fault::Hang => records.len(),
             };
-            self.0.records.lock().unwrap().extend_from_slice(&records[..count]);
+            self.0.records.lock().extend_from_slice(&records[..count]);
             match fault {
                 Fault::None | Fault::Hang => Ok(()),
                 Fault::Before | Fault::After | Fault::Half => {

@@ -5,10 +5,11 @@ pub mod counting;
 pub mod seeds;
 
 use std::future::Future;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use windlass_engine::control::{Action, Refusal, Request, record_offline_with};
 use windlass_engine::journal::{Journal, MemoryJournal};
@@ -50,7 +51,7 @@ pub struct FakeWorld {
 impl FakeWorld {
     pub fn set_once(&self, mode: Mode) {
         self.blind.store(mode == Mode::HangBlind, Ordering::Relaxed);
-        *self.once.lock().unwrap() = Some(mode);
+        *self.once.lock() = Some(mode);
     }
 
     pub fn make_quick(&self) {
@@ -66,7 +67,7 @@ impl FakeWorld {
     }
 
     fn touch(&self, name: &str) {
-        self.touched.lock().unwrap().push(name.to_owned());
+        self.touched.lock().push(name.to_owned());
     }
 }
 
@@ -121,7 +122,7 @@ touching!(IrreversibleTouch, "irreversible-touch", Irreversible);
 
 async fn act(touch: &Touch, cx: &ActivityContext<FakeWorld>) -> Result<u32, ActivityError> {
     let world = cx.world();
-    let mode = world.once.lock().unwrap().take().unwrap_or(touch.mode);
+    let mode = world.once.lock().take().unwrap_or(touch.mode);
     match mode {
         Mode::Refused => return Err(ActivityError::permanent("refused", "the world said no")),
         Mode::HangBefore => std::future::pending().await,
@@ -142,7 +143,7 @@ fn check_touch(touch: &Touch, cx: &ActivityContext<FakeWorld>) -> OutcomeCheck<u
     if world.blind.load(Ordering::Relaxed) {
         return OutcomeCheck::CannotTell("the world is dark".to_owned());
     }
-    let there = world.touched.lock().unwrap().contains(&touch.name);
+    let there = world.touched.lock().contains(&touch.name);
     if there {
         OutcomeCheck::Happened {
             output: cx.attempt().number,
@@ -456,7 +457,7 @@ impl WorkerHarness {
     }
 
     pub fn touched(&self) -> Vec<String> {
-        self.world.touched.lock().unwrap().clone()
+        self.world.touched.lock().clone()
     }
 
     pub fn commits(&self) -> u64 {

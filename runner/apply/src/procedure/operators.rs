@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use windlass_activities::operators::{Catalog, OperatorSettings, Rules};
 use windlass_activities::release::Minor;
 use windlass_input::limits::CATALOG;
@@ -69,7 +69,7 @@ fn read_rules(path: &Path) -> Result<Rules, Failure> {
 }
 
 fn read_catalog(typed: &str) -> Result<Catalog, Failure> {
-    let mut known = CATALOGS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = CATALOGS.lock();
     if let Some(catalog) = known.get(typed) {
         return Ok(catalog.clone());
     }

@@ -1,7 +1,8 @@
 //! A fleet's input. It has each cluster's plan, so all that follow the fleet share one parsed copy.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use windlass_engine::{Json, OpenRun};
 use windlass_workflows::fleet::{FleetHistory, FleetInput};
 
@@ -23,7 +24,7 @@ pub fn new_fleet_history(run: &OpenRun) -> Option<FleetHistory> {
 
 pub fn parse_shared(text: &Json) -> serde_json::Result<Arc<FleetInput>> {
     let hash = blake3::hash(text.as_str().as_bytes());
-    let mut parsed = PARSED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut parsed = PARSED.lock();
     let mut alike = parsed.iter().filter(|(known, _)| *known == hash);
     if let Some(input) = alike.find_map(|(_, input)| input.upgrade()) {
         return Ok(input);

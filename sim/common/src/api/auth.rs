@@ -1,10 +1,10 @@
 //! Bearer tokens.
 
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 
 use chrono::{DateTime, Utc};
 use http::{HeaderMap, header};
+use parking_lot::Mutex;
 
 use super::oauth::OauthTokens;
 use super::request::header_text;
@@ -28,13 +28,12 @@ struct AcceptedToken {
 impl Authenticator {
     /// Requires this token from now on; a new one in `file` replaces it.
     pub fn require(&self, token: String, file: PathBuf) {
-        *self.required.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(AcceptedToken { current: token, file });
+        *self.required.lock() = Some(AcceptedToken { current: token, file });
     }
 
     /// Whether a request comes from the login. Until the cluster is served, that has no token.
     pub(crate) fn is_login(&self, headers: &HeaderMap, now: DateTime<Utc>) -> bool {
-        let auth = self.required.lock().unwrap_or_else(PoisonError::into_inner);
+        let auth = self.required.lock();
         if auth.is_none() && self.oauth.expiry(&bearer(headers)).is_none() {
             return !headers.contains_key(header::AUTHORIZATION);
         }
@@ -54,7 +53,7 @@ impl Authenticator {
         if let Some(expiry) = self.oauth.expiry(&given) {
             return if expiry < now { Err(unauthorized()) } else { Ok(()) };
         }
-        let auth = self.required.lock().unwrap_or_else(PoisonError::into_inner);
+        let auth = self.required.lock();
         let Some(token) = auth.as_ref() else {
             return if expired { Err(unauthorized()) } else { Ok(()) };
         };

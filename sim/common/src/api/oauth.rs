@@ -1,11 +1,11 @@
 //! The tokens of `oc login`, which expire.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use chrono::{DateTime, SubsecRound as _, TimeDelta, Utc};
+use parking_lot::Mutex;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
@@ -30,7 +30,7 @@ struct OauthToken {
 
 impl OauthTokens {
     pub(super) fn issue(&self, now: DateTime<Utc>, lasts: TimeDelta) -> String {
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         let secret = format!("simulated-login-{:04}", all.len());
         let created = now.trunc_subsecs(0);
         all.insert(object_name(&secret), OauthToken { created, lasts });
@@ -40,13 +40,13 @@ impl OauthTokens {
     /// `None` for a token that was not issued here.
     pub(super) fn expiry(&self, token: &str) -> Option<DateTime<Utc>> {
         let name = object_name(token.strip_prefix(PREFIX)?);
-        self.lock().get(&name).map(|it| it.created + it.lasts)
+        self.0.lock().get(&name).map(|it| it.created + it.lasts)
     }
 
     /// Serves `useroauthaccesstokens`; `None` for other paths.
     pub(super) fn answer(&self, path: &str) -> Option<Result<Reply, ApiError>> {
         let rest = path.strip_prefix(PATH)?;
-        let all = self.lock();
+        let all = self.0.lock();
         let Some(name) = rest.strip_prefix('/') else {
             let items: Vec<Value> = all.iter().map(|(name, it)| it.object(name)).collect();
             let list = json!({
@@ -62,10 +62,6 @@ impl OauthTokens {
             return Some(Err(ApiError::new(404, "NotFound", message)));
         };
         Some(Ok(reply::json(200, &token.object(name))))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, OauthToken>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

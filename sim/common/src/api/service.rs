@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use http::request::Parts;
 use http::{HeaderValue, Request, Response, header};
 use http_body::Body;
 use http_body_util::{BodyExt, Limited};
+use parking_lot::{Mutex, RwLock};
 use serde_json::Value;
 use tokio::sync::watch;
 
@@ -127,14 +128,14 @@ impl ApiService {
             self.faults().for_other_server(),
             auth,
         );
-        let mut mounts = self.inner.mounts.write().unwrap_or_else(PoisonError::into_inner);
+        let mut mounts = self.inner.mounts.write();
         mounts.push(mounted.clone());
         mounted
     }
 
     /// The server that a request is for. Strips that server's prefix from the path.
     fn route(&self, parts: &mut Parts) -> Self {
-        let mounts = self.inner.mounts.read().unwrap_or_else(PoisonError::into_inner);
+        let mounts = self.inner.mounts.read();
         let whole = parts.uri.path_and_query().map_or("", |path| path.as_str());
         let found = mounts.iter().find_map(|mounted| {
             let rest =
@@ -202,8 +203,7 @@ impl ApiService {
 
     /// Sets the version that `/version` reports, e.g. `v1.29.6`.
     pub fn set_version(&self, git_version: &str) {
-        git_version
-            .clone_into(&mut self.inner.version.write().unwrap_or_else(PoisonError::into_inner));
+        git_version.clone_into(&mut self.inner.version.write());
     }
 
     /// Also serves the update graph at [`UPDATE_SERVICE_PATH`], since a rehearsal has no separate
@@ -214,8 +214,7 @@ impl ApiService {
 
     /// Sets or replaces the backend for `pods/exec`, which is not served without one.
     pub fn run_containers(&self, containers: Arc<dyn Containers>) {
-        *self.inner.containers.write().unwrap_or_else(PoisonError::into_inner) =
-            Some(ContainerRuntime(containers));
+        *self.inner.containers.write() = Some(ContainerRuntime(containers));
     }
 
     /// Serves the monitoring APIs too.
@@ -359,12 +358,7 @@ impl ApiService {
 
     /// The exec backend, if any.
     pub fn containers(&self) -> Option<Arc<dyn Containers>> {
-        self.inner
-            .containers
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .as_ref()
-            .map(|running| Arc::clone(&running.0))
+        self.inner.containers.read().as_ref().map(|running| Arc::clone(&running.0))
     }
 
     /// Handles an exec request.
@@ -560,8 +554,7 @@ impl ApiService {
         let part = request.target.subresource.as_deref();
         match (request.verb, part) {
             (Verb::Create, Some("eviction")) => {
-                let _one_at_a_time =
-                    self.inner.evictions.lock().unwrap_or_else(PoisonError::into_inner);
+                let _one_at_a_time = self.inner.evictions.lock();
                 eviction::evict(store, &request)
             }
             (Verb::Create, Some("token")) => token::issue(store, &request),
@@ -679,7 +672,7 @@ impl ApiService {
     }
 
     fn version(&self) -> Value {
-        let version = self.inner.version.read().unwrap_or_else(PoisonError::into_inner);
+        let version = self.inner.version.read();
         discovery::version(&version)
     }
 

@@ -40,9 +40,10 @@ pub mod tenants;
 pub mod virtual_machines;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
@@ -125,13 +126,13 @@ pub struct WorldState {
 
 impl WorldState {
     pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ledger.lock()
     }
 
     /// Changes the published update graph.
     fn republish(&mut self, change: impl Fn(&mut UpdateGraph)) {
         change(&mut self.graph);
-        change(&mut self.published.lock().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.published.lock());
         self.graph_changes += 1;
         self.wake("cvo");
     }
@@ -291,7 +292,7 @@ impl Controllers {
         units: Arc<Units>,
     ) -> Self {
         let store = api.store().clone();
-        let graph = published.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let graph = published.lock().clone();
         let started = store.clock().now();
         let informer = Informer::new(&store);
         let hosts = HostStates::all_up(informer.nodes.keys().cloned());
@@ -434,7 +435,7 @@ impl Controllers {
         let digest = Arc::clone(&self.shared.ledger);
         let now = self.store.clock().now();
         self.informer.catch_up(&self.store, |change| {
-            digest.lock().unwrap_or_else(PoisonError::into_inner).note(change, now);
+            digest.lock().note(change, now);
         })
     }
 }

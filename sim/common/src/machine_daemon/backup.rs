@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use parking_lot::Mutex;
 use serde_json::json;
 
 use super::files::HostFiles;
@@ -113,7 +114,7 @@ impl HostBackups {
 
     /// Ends the scripts that are due, and then acts.
     fn on_host<T>(&self, node: &str, act: impl FnOnce(&mut HostState) -> T) -> T {
-        let mut hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut hosts = self.hosts.lock();
         let host = hosts.entry(node.to_owned()).or_default();
         let now = self.store.clock().now();
         let booted = self.units.runs_since(node);

@@ -1,9 +1,9 @@
 //! Transient systemd units on the nodes. Only reboot units have any effect.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use chrono::{DateTime, TimeDelta, Utc};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::containers::Output;
@@ -48,10 +48,6 @@ const SHUTDOWN: &str = "systemd-shutdownd";
 const POWER: &str = "power cycle";
 
 impl Units {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, BTreeMap<String, RebootUnit>>> {
-        self.armed.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// `systemd-run --unit=NAME --on-active=SECONDS … /bin/sh -c SCRIPT`.
     pub(super) fn arm(&self, node: &str, arguments: &[&str], now: DateTime<Utc>) -> Output {
         let option = |name: &str| arguments.iter().find_map(|word| word.strip_prefix(name));
@@ -65,7 +61,7 @@ impl Units {
         if !script.contains("systemctl reboot") {
             return Output::success(format!("Running timer as unit: {unit}.timer\n"));
         }
-        let mut armed = self.lock();
+        let mut armed = self.armed.lock();
         let units = armed.entry(node.to_owned()).or_default();
         if units.contains_key(unit) {
             let text = format!(
@@ -96,7 +92,7 @@ impl Units {
     /// `shutdown -r +1`.
     pub(super) fn schedule_shutdown(&self, node: &str, now: DateTime<Utc>) {
         let unit = RebootUnit { due: now + TimeDelta::seconds(60), boot_id: None, hard: false };
-        self.lock().entry(node.to_owned()).or_default().insert(SHUTDOWN.to_owned(), unit);
+        self.armed.lock().entry(node.to_owned()).or_default().insert(SHUTDOWN.to_owned(), unit);
         self.changed.notify_one();
     }
 
@@ -104,13 +100,14 @@ impl Units {
     pub fn power_cycle(&self, cycle: &PowerCycle, now: DateTime<Utc>) {
         let due = now + TimeDelta::seconds(if cycle.hard { 1 } else { 5 });
         let unit = RebootUnit { due, boot_id: None, hard: cycle.hard };
-        self.lock().entry(cycle.node.clone()).or_default().insert(POWER.to_owned(), unit);
+        self.armed.lock().entry(cycle.node.clone()).or_default().insert(POWER.to_owned(), unit);
         self.changed.notify_one();
     }
 
     /// Whether this timer is pending on a node.
     pub(super) fn is_armed(&self, node: &str, unit: &str) -> bool {
-        self.lock()
+        self.armed
+            .lock()
             .get(node)
             .is_some_and(|units| units.contains_key(unit.trim_end_matches(".timer")))
     }
@@ -118,7 +115,7 @@ impl Units {
     /// Takes the timers that have elapsed, each with its node.
     pub(crate) fn take_due(&self, now: DateTime<Utc>) -> Vec<(String, RebootUnit)> {
         let mut due = vec![];
-        for (node, units) in self.lock().iter_mut() {
+        for (node, units) in self.armed.lock().iter_mut() {
             let elapsed: BTreeSet<String> = units
                 .iter()
                 .filter(|(_, unit)| unit.due <= now)
@@ -136,40 +133,40 @@ impl Units {
 
     /// When the next one elapses.
     pub(crate) fn next_due(&self) -> Option<DateTime<Utc>> {
-        self.lock().values().flat_map(BTreeMap::values).map(|unit| unit.due).min()
+        self.armed.lock().values().flat_map(BTreeMap::values).map(|unit| unit.due).min()
     }
 
     /// Replaces the set of nodes that are off or booting.
     pub(crate) fn note_off(&self, nodes: BTreeSet<String>) {
-        *self.off.lock().unwrap_or_else(PoisonError::into_inner) = nodes;
+        *self.off.lock() = nodes;
     }
 
     /// Whether a node is off or booting.
     pub fn is_off(&self, node: &str) -> bool {
-        self.off.lock().unwrap_or_else(PoisonError::into_inner).contains(node)
+        self.off.lock().contains(node)
     }
 
     /// Records a boot, which clears transient units.
     pub(crate) fn boot(&self, node: &str, at: DateTime<Utc>) {
-        self.lock().remove(node);
-        self.boots.lock().unwrap_or_else(PoisonError::into_inner).insert(node.to_owned(), at);
+        self.armed.lock().remove(node);
+        self.boots.lock().insert(node.to_owned(), at);
     }
 
     /// Notes the ID of a host's latest boot, or `None` if its node shows it.
     pub(crate) fn set_unreported_boot(&self, node: &str, id: Option<String>) {
-        let mut all = self.unreported.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.unreported.lock();
         all.remove(node);
         all.extend(id.map(|id| (node.to_owned(), id)));
     }
 
     pub fn unreported_boot(&self, node: &str) -> Option<String> {
-        let all = self.unreported.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.unreported.lock();
         all.get(node).cloned()
     }
 
     /// A host's boot time, if it has rebooted.
     pub(super) fn runs_since(&self, node: &str) -> Option<DateTime<Utc>> {
-        self.boots.lock().unwrap_or_else(PoisonError::into_inner).get(node).copied()
+        self.boots.lock().get(node).copied()
     }
 }
 

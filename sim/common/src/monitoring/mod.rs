@@ -3,9 +3,10 @@
 mod matcher;
 mod silences;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::Value;
 
 use crate::rng::Rng;
@@ -74,7 +75,7 @@ impl Monitoring {
     }
 
     pub fn state(&self) -> MutexGuard<'_, MonitoringState> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         let restarts = self.spans(MonitoringFailure::AlertmanagerRestarts);
         let mut restarts: Vec<_> = restarts.map(|span| span.from).collect();
         restarts.sort_unstable();
@@ -126,7 +127,7 @@ impl Monitoring {
 
     /// Whether the named risk applies; `None` if unknown.
     pub(crate) fn risk(&self, name: &str) -> Option<bool> {
-        let graph = self.graph.lock().unwrap_or_else(PoisonError::into_inner);
+        let graph = self.graph.lock();
         graph.applies(name)
     }
 }

@@ -1,8 +1,9 @@
 //! The JSON text of objects. Clients read the same, mostly unchanged objects again and again.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
 
@@ -43,7 +44,7 @@ struct ObjectText {
 
 impl ObjectTexts {
     pub(crate) fn of(&self, object: &Arc<Value>) -> Arc<RawValue> {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         let address = Arc::as_ptr(object).addr();
         if let Some(found) = known.by_address.get(&address) {
             return found.text.clone();
@@ -70,6 +71,6 @@ mod tests {
             let object = Arc::new(Value::from(number));
             assert_eq!(texts.of(&object).get(), number.to_string());
         }
-        assert!(texts.0.lock().unwrap().by_address.len() <= SWEEP_AFTER + 1);
+        assert!(texts.0.lock().by_address.len() <= SWEEP_AFTER + 1);
     }
 }

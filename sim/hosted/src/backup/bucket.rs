@@ -1,8 +1,9 @@
 //! The object store that both management clusters write their backups to.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::Value;
 use windlass_sim_common::store::ResourceType;
 
@@ -51,7 +52,7 @@ pub(super) struct Bucket(Arc<Mutex<BTreeMap<String, Arc<BackupArchive>>>>);
 
 impl Bucket {
     pub(super) fn archives(&self) -> MutexGuard<'_, BTreeMap<String, Arc<BackupArchive>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Arc<BackupArchive>> {

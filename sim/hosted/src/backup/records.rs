@@ -1,7 +1,9 @@
 //! What happened in backups, restores and moves, for the checks after a run.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::state::ClusterKey;
 
@@ -22,7 +24,7 @@ pub(super) struct RecoveryRecords(Arc<Mutex<RecoveryFacts>>);
 
 impl RecoveryRecords {
     pub(super) fn facts(&self) -> MutexGuard<'_, RecoveryFacts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn violation(&self, text: String) {

@@ -1,9 +1,10 @@
 //! Drives one hosted cluster's etcd: its pods, and the operators' work on it.
 
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
+use parking_lot::Mutex;
 use windlass_sim_common::controllers::earlier;
 use windlass_sim_common::store::resources::{
     HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, JOBS, NODES, PODS, STATEFULSETS,
@@ -12,7 +13,7 @@ use windlass_sim_common::world::json::{condition_is, name, namespace};
 use windlass_sim_common::world::shape::hosted_etcd::EtcdState;
 
 use super::objects::{SNAPSHOT_RESTORED, named};
-use super::plane::{EtcdPlane, lock};
+use super::plane::EtcdPlane;
 use crate::context::{HostedChanges, HostedContext, HostedController, is_paused, stamp, yes};
 use crate::state::ClusterKey;
 
@@ -91,7 +92,7 @@ impl HostedController for EtcdController {
     }
 
     fn reconcile(&mut self, cx: &HostedContext<'_>) -> Option<DateTime<Utc>> {
-        let mut plane = lock(&self.plane);
+        let mut plane = self.plane.lock();
         self.step(cx, &mut plane).unwrap_or_else(|error| {
             plane.violate(&format!("the simulation failed: {error}"));
             Some(cx.now + chrono::TimeDelta::minutes(1))

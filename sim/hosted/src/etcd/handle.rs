@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use windlass_sim_common::world::shape::hosted_etcd::EtcdRecovery;
 
 use super::backend::EtcdAlarm;
 use super::disks::tree;
 use super::facts::EtcdMemberFacts;
-use super::plane::{EtcdPlane, lock};
+use super::plane::EtcdPlane;
 
 /// The etcd of a hosted cluster. Members are named like their pods: `etcd-0`.
 #[derive(Clone)]
@@ -21,7 +22,7 @@ pub struct HostedEtcd {
 
 impl HostedEtcd {
     pub(super) fn read<T>(&self, action: impl FnOnce(&mut EtcdPlane) -> T) -> T {
-        let mut plane = lock(&self.plane);
+        let mut plane = self.plane.lock();
         plane.follow_guest();
         action(&mut plane)
     }

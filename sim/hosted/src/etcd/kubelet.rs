@@ -14,7 +14,7 @@ use windlass_sim_common::world::json::{
 
 use super::backend::{DATABASE_FILE, EtcdHealth, EtcdLaunch};
 use super::objects::{ETCD, RESTORE_URL, is_member, named, parse_peers, peer_url, variable};
-use super::plane::{EtcdPlane, EtcdPod, EtcdPodStage, back_off, lock};
+use super::plane::{EtcdPlane, EtcdPod, EtcdPodStage, back_off};
 use crate::context::is_deleting;
 
 /// From a quorum to the probes that report it.
@@ -317,7 +317,7 @@ impl EtcdPlane {
         if fs::read_dir(self.data_dir(member)?).is_ok_and(|mut data| data.next().is_some()) {
             return Ok(());
         }
-        let published = lock(&self.urls).get(url).cloned();
+        let published = self.urls.lock().get(url).cloned();
         let valid = published.filter(|(_, expires)| *expires > now);
         let (snapshot, _) = valid.ok_or_else(|| io::Error::other(EXPIRED_URL))?;
         self.restore(member, &snapshot, &[])

@@ -18,10 +18,11 @@ mod recovery;
 mod staging;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::{fmt, io};
 
 use chrono::{DateTime, Utc};
+use parking_lot::Mutex;
 use windlass_sim_common::store::ApiError;
 use windlass_sim_common::world::shape::hosted::HostedClusterShape;
 
@@ -30,7 +31,7 @@ use crate::state::{ClusterKey, HostedState};
 use backend::EtcdBackend;
 use containers::EtcdContainers;
 use controller::EtcdController;
-use plane::{EtcdPlane, SnapshotUrls, lock};
+use plane::{EtcdPlane, SnapshotUrls};
 
 pub use disks::VolumeImage;
 pub use facts::EtcdMemberFacts;
@@ -112,7 +113,7 @@ impl EtcdClusters {
 
     pub(crate) fn has_quorum(&self, cx: &HostedContext<'_>, key: &ClusterKey) -> bool {
         let etcd = self.sites[cx.site].get(key);
-        etcd.is_some_and(|etcd| lock(&etcd.plane).serves())
+        etcd.is_some_and(|etcd| etcd.plane.lock().serves())
     }
 
     /// The etcd of a hosted cluster on the first management cluster.
@@ -160,7 +161,7 @@ impl EtcdClusters {
 
     /// Serves a snapshot at a `restoreSnapshotURL` until it expires.
     pub fn publish(&self, url: &str, snapshot: Vec<u8>, expires: DateTime<Utc>) {
-        lock(&self.urls).insert(url.to_owned(), (snapshot, expires));
+        self.urls.lock().insert(url.to_owned(), (snapshot, expires));
     }
 
     /// The violations of every hosted cluster's etcd.

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::{fs, io};
 
 use chrono::{DateTime, TimeDelta, Utc};
+use parking_lot::Mutex;
 use serde_json::Value;
 use windlass_sim_common::containers::Output;
 use windlass_sim_common::store::resources::{DEPLOYMENTS, NODES};
@@ -84,10 +85,6 @@ pub(super) struct EtcdPlane {
     pub(super) recovery_due: Option<DateTime<Utc>>,
     pub(super) attempt: Option<RecoveryAttempt>,
     pub(super) violations: Vec<String>,
-}
-
-pub(super) fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The delay before a failed container or Job pod starts again.

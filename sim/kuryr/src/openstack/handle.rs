@@ -1,10 +1,11 @@
 //! The cloud handle used by tests and the cluster's controllers.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use windlass_sim_common::clock::SimClock;
 use windlass_sim_common::machine_daemon::Units;
@@ -47,7 +48,7 @@ impl OpenStack {
 
     /// The state, with all due transitions applied.
     pub fn lock(&self) -> MutexGuard<'_, CloudState> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.settle(self.clock.now());
         state.settle_servers(self.clock.now());
         state
@@ -118,6 +119,6 @@ impl OpenStack {
     }
 
     pub(super) fn faults(&self) -> MutexGuard<'_, CloudFaults> {
-        self.faults.lock().unwrap_or_else(PoisonError::into_inner)
+        self.faults.lock()
     }
 }

@@ -13,12 +13,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
 use windlass_sim_common::clock::SimClock;
 use windlass_sim_common::containers::Output;
 use windlass_sim_common::rng::Rng;
@@ -153,7 +154,7 @@ impl Modelled {
 
     /// The state, advanced to now.
     fn lock(&self) -> MutexGuard<'_, RaftModel> {
-        let mut world = self.world.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut world = self.world.lock();
         world.advance(self.clock.now());
         world
     }

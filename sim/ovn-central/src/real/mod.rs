@@ -15,12 +15,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
 use tempfile::TempDir;
 use windlass_sim_common::containers::Output;
 
@@ -105,7 +106,7 @@ impl RealRaft {
     }
 
     fn pods(&self) -> MutexGuard<'_, BTreeMap<String, RealPod>> {
-        self.pods.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pods.lock()
     }
 
     fn ask(&self, pod: &str, ask: PodCommand) {

@@ -1,13 +1,14 @@
 //! One ovn-central pod: a thread that starts, monitors and stops its servers.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use std::{fs, io, net};
 
+use parking_lot::Mutex;
 use rustix::process::Signal;
 
 use super::server::{OvsdbProcess, ProcessHealth};
@@ -90,7 +91,7 @@ impl RealPod {
     }
 
     pub(super) fn health(&self) -> Health {
-        self.state.health.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.state.health.lock().clone()
     }
 
     pub(super) fn runs(&self) -> bool {
@@ -117,7 +118,7 @@ impl Drop for RealPod {
 
 impl RealPodState {
     fn set(&self, health: Health) {
-        *self.health.lock().unwrap_or_else(PoisonError::into_inner) = health;
+        *self.health.lock() = health;
     }
 
     fn leaves(&self) -> bool {

@@ -3,9 +3,10 @@
 mod ansible;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
+use parking_lot::{Mutex, MutexGuard};
 use windlass_sim_common::api::ApiService;
 use windlass_sim_common::machine_daemon::Units;
 use windlass_sim_common::store::Store;
@@ -198,6 +199,6 @@ impl RhelHosts {
     }
 
     fn state(&self) -> MutexGuard<'_, RhelState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

@@ -5,12 +5,13 @@
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use http::header::{AUTHORIZATION, HeaderValue, USER_AGENT};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 use windlass_sim::check::ClusterBaseline;
@@ -135,7 +136,7 @@ async fn accept(listener: TcpListener, front: ClusterFront) {
 async fn converse(stream: TcpStream, front: ClusterFront) -> Option<()> {
     stream.set_nodelay(true).ok()?;
     let ends = (stream.peer_addr().ok()?, stream.local_addr().ok()?);
-    let pids = front.workers.lock().unwrap().clone();
+    let pids = front.workers.lock().clone();
     let pid = tokio::task::spawn_blocking(move || owner(ends, &pids));
     let pid = pid.await.ok()?;
     let answer = service_fn(move |mut request: http::Request<Incoming>| {

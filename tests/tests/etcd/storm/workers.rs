@@ -90,7 +90,7 @@ impl StormWorker {
         let mut command = self.machine.command(windlass_tests::windlass());
         command.args(["serve", "--listen", "127.0.0.1:0"]);
         // A connection that comes in the meantime waits for the list.
-        let mut pids = self.pids.lock().unwrap();
+        let mut pids = self.pids.lock();
         let process = Daemon::spawn(command, &self.machine.path("serve"));
         pids.insert(process.pid());
         self.process = Some(process);
@@ -103,7 +103,7 @@ impl StormWorker {
 
     pub(super) fn kill(&mut self) {
         let process = self.process.take().expect("it runs");
-        self.pids.lock().unwrap().remove(&process.pid());
+        self.pids.lock().remove(&process.pid());
     }
 
     pub(super) fn signal(&self, signal: Signal) {

@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use windlass_runner::rollout::LabelQuery;
 
@@ -57,7 +58,7 @@ impl MockHub {
             Some(namespace) => format!("{api}/namespaces/{namespace}/{plural}/{name}"),
             None => format!("{api}/{plural}/{name}"),
         };
-        self.objects.lock().unwrap().insert(path, object);
+        self.objects.lock().insert(path, object);
     }
 
     pub(super) fn secret(&self, namespace: &str, name: &str, key: &str, value: &str) {
@@ -74,7 +75,7 @@ fn answer(mut stream: &TcpStream, objects: &ObjectsByPath) {
         return;
     };
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let objects = objects.lock().unwrap();
+    let objects = objects.lock();
     let found = objects.get(path).cloned();
     let (code, body) = match found.or_else(|| list(&objects, path, query)) {
         Some(body) => (200, body),

@@ -17,12 +17,12 @@ use super::simulated::SimulatedFleet;
 use super::standing::{settings_with_window, updates_requested};
 
 fn degrade_canary(fleet: &ScriptedFleet) {
-    let mut faults = fleet.port.faults.lock().unwrap();
+    let mut faults = fleet.port.faults.lock();
     faults.insert("c0".to_owned(), Unhealthy);
 }
 
 fn paused(fleet: &ScriptedFleet) -> usize {
-    fleet.port.paused.lock().unwrap().len()
+    fleet.port.paused.lock().len()
 }
 
 fn checks(fleet: &ScriptedFleet) -> usize {
@@ -68,7 +68,7 @@ async fn a_paused_run_goes_on_only_once_the_canary_has_passed_again() {
     assert_eq!(fleet.states(), "failed running done pending");
     assert_eq!(paused(&fleet), 1);
 
-    fleet.port.faults.lock().unwrap().remove("c0");
+    fleet.port.faults.lock().remove("c0");
     fleet.decide(Retry, "c0").await;
     assert_eq!(paused(&fleet), 0);
     sleep(3 * HOUR).await;
@@ -83,8 +83,8 @@ async fn approving_the_failure_lifts_the_pause_and_rejecting_it_cancels_the_run(
     assert_eq!(fleet.states(), "failed done done done");
 
     let fleet = with_failed_canary().await;
-    fleet.port.children.lock().unwrap()[1].started += 9 * HOUR;
-    fleet.port.children.lock().unwrap()[1].ends += 9 * HOUR;
+    fleet.port.children.lock()[1].started += 9 * HOUR;
+    fleet.port.children.lock()[1].ends += 9 * HOUR;
     let gate = "failures-1".to_owned();
     fleet.send(Action::Reject { gate }).await;
     sleep(HOUR).await;

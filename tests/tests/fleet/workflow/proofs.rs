@@ -153,7 +153,7 @@ fn no_run_starts_and_goes_on_after_a_cancel_at_any_append() {
             return;
         }
         // A fleet that no worker has driven yet hears of the cancel only after its first start.
-        let children = fleet.port.children.lock().unwrap();
+        let children = fleet.port.children.lock();
         assert!(children.iter().all(|child| child.end == ChildEnd::Cancelled));
     });
 }

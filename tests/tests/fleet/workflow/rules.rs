@@ -21,7 +21,7 @@ async fn a_failed_canary_stops_the_fleet_and_a_retry_is_a_new_run() {
                   c0: its run failed: no disk\n";
     assert!(gate.starts_with(expect), "{gate}");
 
-    fleet.port.faults.lock().unwrap().clear();
+    fleet.port.faults.lock().clear();
     fleet.decide(Retry, "c0").await;
     assert_eq!(fleet.gate(), None);
     sleep(9 * HOUR).await;
@@ -83,7 +83,7 @@ async fn a_cluster_is_done_only_after_its_soak_time_and_check() {
     let reason = &fleet.table().clusters[0].reason;
     assert_eq!(reason, "unhealthy after its soak time: the shop is down");
 
-    fleet.port.faults.lock().unwrap().clear();
+    fleet.port.faults.lock().clear();
     fleet.decide(Retry, "c0").await;
     assert_eq!(fleet.states(), "soaking pending");
     sleep(9 * HOUR).await;
@@ -122,10 +122,10 @@ async fn a_waves_soak_checks_all_its_clusters_and_a_retry_repeats_only_the_check
     let fleet = ScriptedFleet::driven(&with_wave_soak(strategy), &[]);
     sleep(9 * HOUR).await;
     let faults = &fleet.port.faults;
-    faults.lock().unwrap().insert("c0".to_owned(), Unhealthy);
+    faults.lock().insert("c0".to_owned(), Unhealthy);
     sleep(24 * HOUR).await;
     assert_eq!(fleet.states(), "failed done done pending");
-    faults.lock().unwrap().clear();
+    faults.lock().clear();
     fleet.decide(Retry, "c0").await;
     sleep(9 * MINUTE).await;
     assert_eq!(fleet.states(), "done done done running");
@@ -136,7 +136,7 @@ async fn a_failure_asks_during_a_waves_soak_and_a_further_run_begins_it_again() 
     let fleet = ScriptedFleet::driven(&with_wave_soak(tolerating(0)), &[("c2", Fails)]);
     sleep(9 * HOUR).await;
     assert!(fleet.gate().unwrap().starts_with("failures-1"));
-    fleet.port.faults.lock().unwrap().clear();
+    fleet.port.faults.lock().clear();
     fleet.decide(Retry, "c2").await;
     sleep(24 * HOUR).await;
     assert_eq!(fleet.states(), "soaking soaking soaking pending");
@@ -252,7 +252,7 @@ async fn a_cancelled_fleet_waits_for_its_children_also_the_overdue_ones() {
     sleep(2 * MINUTE).await;
     assert!(fleet.ending().starts_with("cancelled; 2 of 5"));
     let now = tokio::time::Instant::now();
-    let children = fleet.port.children.lock().unwrap();
+    let children = fleet.port.children.lock();
     assert!(children.iter().all(|child| child.ends < now));
 }
 
@@ -273,7 +273,7 @@ async fn five_hundred_clusters_cost_a_fixed_number_of_events_each() {
     // Only the wait for such a check names all 50 open runs, as does its result.
     let large: Vec<usize> = records[1..].iter().map(size).filter(|it| *it >= 500).collect();
     assert!(large.len() <= 30 && large.iter().all(|it| *it < 500 + 50 * 40), "{large:?}");
-    let children = fleet.port.children.lock().unwrap();
+    let children = fleet.port.children.lock();
     let at_once = |at| {
         let all = children.iter();
         all.filter(|one| one.started <= at && at < one.ends).count()

@@ -1,10 +1,11 @@
 //! The real workflow on a worker, with children that follow a script.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use windlass_activities::fleet::{
@@ -91,11 +92,11 @@ pub struct ScriptedPort {
 
 impl ScriptedPort {
     fn fault(&self, cluster: &str) -> Option<ScriptedFault> {
-        self.faults.lock().unwrap().get(cluster).copied()
+        self.faults.lock().get(cluster).copied()
     }
 
     fn child(&self, run: RunId) -> Option<ScriptedChild> {
-        let children = self.children.lock().unwrap();
+        let children = self.children.lock();
         children.iter().find(|child| child.run == run).cloned()
     }
 }
@@ -136,7 +137,7 @@ impl FleetPort for ScriptedPort {
                     (HOUR, ChildEnd::Completed)
                 }
             };
-            self.children.lock().unwrap().push(ScriptedChild {
+            self.children.lock().push(ScriptedChild {
                 cluster: cluster.to_owned(),
                 run,
                 started: Instant::now(),
@@ -153,7 +154,7 @@ impl FleetPort for ScriptedPort {
             if child.ends > Instant::now() {
                 tokio::time::sleep_until(child.ends).await;
             }
-            while self.paused.lock().unwrap().contains(&run) {
+            while self.paused.lock().contains(&run) {
                 sleep(MINUTE).await;
             }
             Ok(child.end)
@@ -167,12 +168,12 @@ impl FleetPort for ScriptedPort {
     }
 
     fn pause<'a>(&'a self, run: RunId, _: &'a str) -> PortFuture<'a, ()> {
-        self.paused.lock().unwrap().insert(run);
+        self.paused.lock().insert(run);
         Box::pin(async { Ok(()) })
     }
 
     fn unpause(&self, run: RunId) -> PortFuture<'_, ()> {
-        self.paused.lock().unwrap().remove(&run);
+        self.paused.lock().remove(&run);
         Box::pin(async { Ok(()) })
     }
 
@@ -188,8 +189,8 @@ impl FleetPort for ScriptedPort {
 
     /// Reverting takes ten minutes.
     fn cancel(&self, run: RunId) -> PortFuture<'_, bool> {
-        self.paused.lock().unwrap().remove(&run);
-        let mut children = self.children.lock().unwrap();
+        self.paused.lock().remove(&run);
+        let mut children = self.children.lock();
         let child = children.iter_mut().find(|child| child.run == run);
         let exists = child.is_some();
         if let Some(child) = child.filter(|child| child.ends > Instant::now()) {
@@ -240,7 +241,7 @@ impl ScriptedFleet {
         recorded.unwrap().unwrap();
         let port = Arc::new(ScriptedPort::default());
         let faults = faults.iter().map(|(name, one)| ((*name).to_owned(), *one));
-        port.faults.lock().unwrap().extend(faults);
+        port.faults.lock().extend(faults);
         Self { journal, port, clock, worker: None }
     }
 
@@ -331,7 +332,7 @@ impl ScriptedFleet {
 
     /// The clusters that got a run, in order: `c0 c1`.
     pub fn started(&self) -> String {
-        let children = self.port.children.lock().unwrap();
+        let children = self.port.children.lock();
         let names: Vec<&str> = children.iter().map(|one| one.cluster.as_str()).collect();
         names.join(" ")
     }

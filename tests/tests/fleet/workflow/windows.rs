@@ -142,7 +142,7 @@ async fn a_blocked_cluster_keeps_its_place_and_starts_once_it_is_well() {
     sleep(5 * HOUR).await;
     assert_eq!(fleet.states(), "blocked pending");
     assert_eq!(fleet.port.blocked_starts.load(Ordering::Relaxed), 3);
-    fleet.port.faults.lock().unwrap().clear();
+    fleet.port.faults.lock().clear();
     fleet.decide(Retry, "c0").await;
     assert_eq!(fleet.states(), "running pending");
 }
@@ -154,7 +154,7 @@ async fn a_fleet_that_has_stopped_does_not_start_its_blocked_cluster() {
     let faults = [("c0", Blocked), ("c1", Fails)];
     let fleet = ScriptedFleet::driven(&fleet_of(&[0, 2], strategy), &faults);
     sleep(90 * MINUTE).await;
-    fleet.port.faults.lock().unwrap().clear();
+    fleet.port.faults.lock().clear();
     sleep(5 * HOUR).await;
     assert_eq!(fleet.states(), "pending failed");
     fleet.approve("failures-1").await;

@@ -76,7 +76,7 @@ async fn a_skip_cancels_an_untouched_run_and_a_retry_starts_a_new_one() {
     let fleet = ScriptedFleet::driven(&input, &[("c0", WaitsForWindow)]);
     sleep(HOUR).await;
     fleet.decide(Skip, "c0").await;
-    fleet.port.faults.lock().unwrap().clear();
+    fleet.port.faults.lock().clear();
     // Its run has not ended yet.
     fleet.decide(Retry, "c0").await;
     assert_eq!(fleet.states(), "skipped running");

@@ -4,9 +4,10 @@
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use windlass_engine::journal::{
     Journal, JournalError, MemoryJournal, OperationalNote, RecoveryNote, RunHead,
@@ -119,7 +120,7 @@ fn appends_during_outage() -> Vec<u64> {
             let arms = |event: &NewEvent| matches!(&event.event, Event::ActivityScheduled { activity, .. } if activity == "arm-reboot");
             let seen = |event: &NewEvent| matches!(&event.event, Event::ActivityCompleted { output, .. } if output.to_string().contains("have rebooted and are ready"));
             let entry = (append, events.iter().any(arms), events.iter().any(seen));
-            heard.lock().unwrap_or_else(PoisonError::into_inner).push(entry);
+            heard.lock().push(entry);
         })
     };
     on_paused_time(async {
@@ -128,7 +129,7 @@ fn appends_during_outage() -> Vec<u64> {
         cluster.assert_completed();
         assert_migrated(&cluster);
     });
-    let heard = heard.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let heard = heard.lock().clone();
     let first = heard.iter().find(|(_, arms, _)| *arms).expect("hosts are told").0;
     let last = heard.iter().find(|(_, _, seen)| *seen).expect("the reboots are seen").0;
     (first..=last).collect()

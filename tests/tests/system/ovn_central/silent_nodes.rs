@@ -1,10 +1,10 @@
 //! A machine loses its power, before a replacement or in its middle. The run goes on if it can do
 //! without that node. Otherwise it asks within ten minutes, and goes on once the node is back.
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use windlass_engine::control::Action;
@@ -60,7 +60,7 @@ async fn run_with_power_cut(
     let cut = Mutex::new(Some(cut));
     let hook = on_activity(activity, move || {
         if attempts.fetch_add(1, Ordering::Relaxed) == nth {
-            cut.lock().unwrap().take().unwrap().send(()).unwrap();
+            cut.lock().take().unwrap().send(()).unwrap();
         }
         Before::Proceed
     });

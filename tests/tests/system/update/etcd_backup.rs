@@ -2,10 +2,11 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::Timelike as _;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use windlass_activities::backup::{
@@ -348,9 +349,9 @@ fn a_killed_copy_is_continued_from_its_last_whole_block() {
 
         let log = Arc::new(Mutex::new(Vec::new()));
         let lines = log.clone();
-        let kept = cluster.run_alone(copy.clone(), move |text| lines.lock().unwrap().push(text));
+        let kept = cluster.run_alone(copy.clone(), move |text| lines.lock().push(text));
         let kept = PathBuf::from(kept.await.unwrap());
-        assert_eq!(*log.lock().unwrap(), ["32.0 MiB of 33.0 MiB copied from master-0"]);
+        assert_eq!(*log.lock(), ["32.0 MiB of 33.0 MiB copied from master-0"]);
         let snapshot = EtcdFile::examine(&entries(&kept)[1]).unwrap();
         assert_eq!(snapshot.sha256, copy.backup.snapshot.sha256);
     });

@@ -14,9 +14,9 @@ mod timing;
 mod waits;
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::check::MigrationReport;
 use windlass_activities::network::egress::Egress;
@@ -101,7 +101,7 @@ impl<'a> Migration<'a> {
 
     /// Never held across an await.
     fn seen(&self) -> MutexGuard<'_, Seen> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seen.lock()
     }
 
     pub(super) fn note_approval(&self, approval: Approval) {

@@ -6,8 +6,8 @@
 //! The control plane goes first and by itself, since no round may choose its nodes.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use windlass_activities::drain::{CheckDrains, DrainsChecked, FindBlockedDrains};
 use windlass_activities::network::fit::OUTAGE_P90;
 use windlass_activities::openshift::pool::{ListPools, PoolPause, PoolState};
@@ -208,7 +208,7 @@ impl PoolQuestions<'_> {
             migration.run.note_shown(&self.pool.name, |it| it.pause = Some(pause.clone()));
             self.ask(news).await?;
             migration.run.take_over_pause(&self.pool.name, Some(&pause));
-            *lock(&self.shown_pause) = Some(pause);
+            *self.shown_pause.lock() = Some(pause);
         }
         if migration.to.is_prepared_after_switch() {
             // The rounds may be the cure for a cluster that is not healthy.
@@ -222,7 +222,7 @@ impl PoolQuestions<'_> {
         let check = CheckDrains { pool: self.pool.name.clone(), deletion: None };
         let run = self.migration.run;
         let mut drains = run.step(FindBlockedDrains(check)).await?;
-        let shown = lock(&self.shown_pause).clone();
+        let shown = self.shown_pause.lock().clone();
         drains.foreign_pause.take_if(|it| {
             Some(&*it) == shown.as_ref() || run.takes_accepted_pause(&self.pool.name, it)
         });
@@ -236,9 +236,9 @@ impl PoolQuestions<'_> {
         run.note_shown(name, |it| it.max_unavailable = None);
         self.ask(refusal).await?;
         if let Some(size) = self.read_size().await?.filter(|it| Some(it) == shown.as_ref()) {
-            *lock(&self.size) = size;
+            *self.size.lock() = size;
         }
-        let size = lock(&self.size).clone();
+        let size = self.size.lock().clone();
         run.note_shown(name, |it| it.max_unavailable = Some(size));
         Ok(())
     }
@@ -276,7 +276,7 @@ impl RoundRules for PoolRules<'_, '_> {
             round.guarded_workloads.clear();
         }
         let PoolState { name, nodes, .. } = self.gate.pool;
-        let size = lock(&self.gate.size).clone();
+        let size = self.gate.size.lock().clone();
         round.max_unavailable = Some(accepted_size(&run.accepted_findings(), name, *nodes, &size));
         let open = run.step(round).approved(&self.approval);
         let open = open.starts(self.clearance).fail_when_exhausted();
@@ -292,7 +292,7 @@ impl RoundRules for PoolRules<'_, '_> {
     }
 
     fn took(&self) -> MutexGuard<'_, Vec<u64>> {
-        lock(&self.took)
+        self.took.lock()
     }
 
     fn needs(&self, seen: &PoolProgress) -> RoundNeeds {
@@ -364,9 +364,4 @@ impl Turns for MigrationTurns<'_, '_> {
         }
         Ok(())
     }
-}
-
-/// Never held across an await.
-fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,9 +3,9 @@
 //! `crate::testing` says how to read a row.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 
+use parking_lot::Mutex;
 use windlass_activities::openshift::estimate::Estimates;
 use windlass_activities::openshift::max_unavailable::TOO_MANY;
 use windlass_activities::openshift::pool::PoolState;

@@ -169,7 +169,7 @@ async fn a_pod_is_left_alone_while_another_is_missing_or_not_ready() {
         let (cx, progress) = attempt(&cluster);
         let error = restart("worker-0", cx).await.unwrap_err();
         assert_eq!((error.kind, error.code.as_str()), (FailureKind::Transient, "restart-limit"));
-        assert_eq!(progress.lock().unwrap().as_slice(), [expect]);
+        assert_eq!(progress.lock().as_slice(), [expect]);
         assert!(server.writes().is_empty());
     };
     let alone = "pod ovs-worker-0-old on worker-0 is left alone while";
@@ -228,7 +228,7 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
     let (done, ()) = tokio::join!(wait().run(cx), rolled);
     assert_eq!(done.unwrap().evidence, "ovs-ovn: 3 pods with the new addresses are ready");
     assert_eq!(
-        *progress.lock().unwrap(),
+        *progress.lock(),
         [
             "ovs-ovn: 0 of 3 pods are updated",
             "ovs-ovn: 1 of 3 pods are updated",

@@ -1,8 +1,9 @@
 //! The fleet workflow on virtual time, over clusters whose runs are known in advance.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use windlass_activities::fleet::{
     ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture, StartChild, Withdrawal,
 };
@@ -32,14 +33,14 @@ impl FleetPort for ModelledFleet {
             };
             let failure = known.failure.clone();
             let end = failure.map_or(ChildEnd::Completed, ChildEnd::Failed);
-            let mut ends = self.ends.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut ends = self.ends.lock();
             ends.entry(child.run).or_insert((at, end));
             Ok(ChildStart::Started)
         })
     }
 
     fn ended(&self, run: RunId) -> PortFuture<'_, ChildEnd> {
-        let (at, end) = self.ends.lock().unwrap_or_else(PoisonError::into_inner)[&run].clone();
+        let (at, end) = self.ends.lock()[&run].clone();
         Box::pin(async move {
             self.clock.sleep_until(at).await;
             Ok(end)
@@ -51,7 +52,7 @@ impl FleetPort for ModelledFleet {
     }
 
     fn cancel(&self, run: RunId) -> PortFuture<'_, bool> {
-        let mut ends = self.ends.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ends = self.ends.lock();
         let cancelled = (self.clock.now(), ChildEnd::Cancelled);
         let exists = ends.get_mut(&run).map(|end| *end = cancelled).is_some();
         Box::pin(async move { Ok(exists) })

@@ -1,8 +1,9 @@
 //! The image of a release, and those of its components.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 
 use crate::releases::images::{ImageLayer, StoredImage};
@@ -30,7 +31,7 @@ pub struct ReleasePayload {
 }
 
 fn built() -> MutexGuard<'static, BTreeMap<String, Arc<ReleasePayload>>> {
-    BUILT.lock().unwrap_or_else(PoisonError::into_inner)
+    BUILT.lock()
 }
 
 impl ReleasePayload {

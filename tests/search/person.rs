@@ -105,7 +105,7 @@ impl Play {
         }
     }
 
-    /// Limits in docs/reference/recovery.md: another machine knows only what the leases have, and
+    /// Limits in docs/dev/internals.md: another machine knows only what the leases have, and
     /// sees an open fleet only by those runs of its clusters that a replica in a cluster has.
     fn can_be_seen_elsewhere(&self) -> bool {
         let has_fleet = self.open_runs().any(|run| RunKind::of(run) == RunKind::Fleet);
@@ -145,7 +145,7 @@ impl Play {
         self.note_missing_witness(cluster);
     }
 
-    /// A limit in docs/reference/recovery.md: a fleet's cluster has no lease before its turn. Of
+    /// A limit in docs/dev/internals.md: a fleet's cluster has no lease before its turn. Of
     /// all other decisions that a lease lacks, the command has to warn.
     fn note_missing_witness(&mut self, cluster: usize) {
         let store = self.clusters[cluster].sim.store();

@@ -162,6 +162,6 @@ fn no_list() -> Failure {
     Failure::usage(
         "the dump lists no releases of this channel, and --from asks no update service",
         "pass a saved update graph with --graph FILE; \
-         docs/update/must-gather.md shows how to save one",
+         docs/update/mirror.md shows how to save one",
     )
 }

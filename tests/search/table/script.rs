@@ -14,7 +14,7 @@ use windlass_history::report::format::PushLine as _;
 use windlass_sim::{Sim, SimServer};
 use windlass_tests::TIMEOUT;
 
-/// The last two lines are as in docs/update/runbook.md.
+/// The last two lines are as in docs/on-call/README.md.
 const RUN: &str = r#"exec 2>&1 8<&0 9>&1
     sleep() { echo "sleeps $1" >&9; read -r _ <&8; }
     date() { if [ "$*" = +%s ]; then cat now; else command date "$@"; fi; }

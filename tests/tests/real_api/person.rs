@@ -12,7 +12,7 @@ use crate::fixture::RealCluster;
 
 pub const PERSON: &str = "ana";
 
-/// As in docs/update/runbook.md.
+/// As in docs/on-call/README.md.
 const RUN: &str = "awk '/^`+$/ {p=0} p; /^`+sh$/ {p=1}' runbook.md > runbook.sh
     exec bash runbook.sh";
 

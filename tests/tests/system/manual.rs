@@ -136,10 +136,9 @@ fn every_section_that_a_message_names_exists() -> Result<()> {
         }
     }
     assert!(named.len() > 3, "{named:?}");
-    // A page that only points on has the file name of the one with the sections.
     named.retain(|(heading, page)| {
         let line = format!("# {heading}\n");
-        !pages.iter().any(|(path, text)| path.ends_with(page) && text.contains(&line))
+        !pages.iter().any(|(path, text)| path.ends_with(Path::new("docs").join(page)) && text.contains(&line))
     });
     assert!(named.is_empty(), "{named:?}");
     Ok(())
@@ -152,9 +151,7 @@ fn the_index_lists_every_page() -> Result<()> {
     let listed = files.chain(["README.md"]);
     let listed: Vec<PathBuf> = listed.map(|page| root().join("docs").join(page)).collect();
     let mut unlisted = texts(&root().join("docs"))?;
-    // A page that only points on keeps a path alive that journals or the code name.
-    let is_pointer = |page: &str| page.starts_with("See [") && !page.contains("\n\n");
-    unlisted.retain(|(path, page)| is_page(path) && !listed.contains(path) && !is_pointer(page));
+    unlisted.retain(|(path, _)| is_page(path) && !listed.contains(path));
     let unlisted: Vec<&PathBuf> = unlisted.iter().map(|(path, _)| path).collect();
     assert!(unlisted.is_empty(), "{unlisted:?}");
     Ok(())

@@ -236,7 +236,7 @@ impl Move {
         run.step(synced).await?;
         let text = format!(
             "{target} is a paused copy that shares its machines with the source. Do not unpause \
-             it, and delete it only as docs/hosted-backup.md describes"
+             it, and delete it only as docs/workflows/hosted-backup.md describes"
         );
         let first = self.clone();
         let last = self.clone();
@@ -364,8 +364,8 @@ impl Move {
     fn retire_source(&self) -> WorkflowResult<()> {
         let text = format!(
             "the stopped control plane of {} is still on the source, and shares its machines with \
-             the one on the target. Do not unpause it, and delete it only as docs/hosted-backup.md \
-             describes",
+             the one on the target. Do not unpause it, and delete it only as \
+             docs/workflows/hosted-backup.md describes",
             self.run.cluster
         );
         let run = &self.run;

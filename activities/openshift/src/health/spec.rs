@@ -104,7 +104,7 @@ struct ProbesFile {
 }
 
 impl HealthProbes {
-    /// Parses and validates a file in the format of docs/update/canary.md. Probes may be nested
+    /// Parses and validates a file in the format of docs/reference/keys.md. Probes may be nested
     /// under `probes`, as in a canary file.
     pub fn parse(yaml: &str) -> Result<Self, String> {
         let is_blank =

@@ -4,7 +4,7 @@
 //! without a reboot (the vendor's "Updating clusters", chapter 10). [`ChooseWaves`] selects the
 //! nodes, and [`CreateWavePool`] and [`LabelWave`] move them. [`UnlabelWave`] and
 //! [`DeleteWavePool`] move them back, in the only order that leaves no node on a deleted config.
-//! See docs/update/canary.md.
+//! See docs/update/hooks.md.
 
 mod baseline;
 mod capacity;

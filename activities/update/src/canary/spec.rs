@@ -123,7 +123,7 @@ fn usual_soak() -> u32 {
 }
 
 impl CanarySpec {
-    /// Parses and validates a file in the format of docs/update/canary.md.
+    /// Parses and validates a file in the format of docs/reference/keys.md.
     pub fn parse(yaml: &str) -> Result<Self, SpecError> {
         read_yaml::<Self>(yaml).map_err(SpecError::File)?.checked()
     }

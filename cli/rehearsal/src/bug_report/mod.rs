@@ -1,5 +1,5 @@
 //! Bug reports: a run and its cluster's layout, without private names. See
-//! docs/on-call/bug-report.md.
+//! docs/on-call/history.md.
 
 mod compose;
 mod file;

@@ -110,7 +110,7 @@ impl Restore {
         let key = format!("unfinished/etcd-data/{}/{member}", self.run.cluster);
         let text = format!(
             "the old data of {member} {MAY_BE_MOVED} /var/lib/data.RUN on its volume. To put it \
-             back, see \"Directories on a volume\" in docs/hosted-etcd.md"
+             back, see \"Directories on a volume\" in docs/workflows/hosted-etcd.md"
         );
         let gate = format!("revert-{member}");
         let revert =

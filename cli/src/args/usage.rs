@@ -302,6 +302,9 @@ impl<'a> PartialCommand<'a> {
             .map(|long| format!("--{long}"))
             .collect();
         let long: Vec<&str> = long.iter().map(String::as_str).collect();
+        // clap also suggests options that the help does not show.
+        let similar =
+            similar.filter(|similar| !option(here, similar).is_some_and(Arg::is_hide_set));
         let meant = same_kind.filter(|meant| option(here, meant).is_some()).or(similar);
         let meant = meant.or_else(|| closest(word, &long).map(str::to_owned));
         let question = meant.map_or_default(|meant| format!("; did you mean {meant}?"));
@@ -381,6 +384,11 @@ mod tests {
             "windlass --context prod start eus-update --to 4.18 --yse",
             "`windlass start eus-update` has no option --yse; did you mean --yes?",
             "windlass start eus-update --help",
+        );
+        check(
+            "windlass unpause --childen",
+            "`windlass unpause` has no option --childen",
+            "windlass unpause --help",
         );
         check(
             "windlass plan --to 4.18",

@@ -21,7 +21,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TEXT")]
     reason: String,
     /// Changes nothing: a fleet's pause always reaches the runs of its clusters
-    #[arg(long)]
+    #[arg(long, hide = true)]
     children: bool,
 }
 

@@ -15,7 +15,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     /// Changes nothing: a fleet's unpause always reaches the runs of its clusters
-    #[arg(long)]
+    #[arg(long, hide = true)]
     children: bool,
 }
 

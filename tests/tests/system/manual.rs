@@ -138,7 +138,9 @@ fn every_section_that_a_message_names_exists() -> Result<()> {
     assert!(named.len() > 3, "{named:?}");
     named.retain(|(heading, page)| {
         let line = format!("# {heading}\n");
-        !pages.iter().any(|(path, text)| path.ends_with(Path::new("docs").join(page)) && text.contains(&line))
+        !pages.iter().any(|(path, text)| {
+            path.ends_with(Path::new("docs").join(page)) && text.contains(&line)
+        })
     });
     assert!(named.is_empty(), "{named:?}");
     Ok(())

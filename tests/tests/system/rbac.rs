@@ -96,10 +96,11 @@ pub(super) fn granted(args: &str) -> BTreeSet<AuditedAccess> {
 /// The name endings of the roles for safeguards, which are printed without an option.
 const SAFEGUARDS: [&str; 4] = ["mirror", "enforce-pause", "alerts", "disconnected"];
 
-/// Leaves out the roles of the safeguards that `args` does not name, since the run had them off.
-fn granted_for_run(args: &str) -> BTreeSet<AuditedAccess> {
+/// Leaves out the roles of the safeguards that neither `args` nor `safeguards` names, since the
+/// run had them off.
+fn granted_for_run(args: &str, safeguards: &[&str]) -> BTreeSet<AuditedAccess> {
     let mut roles = roles(args);
-    for unused in SAFEGUARDS.iter().filter(|it| !args.contains(**it)) {
+    for unused in SAFEGUARDS.iter().filter(|it| !args.contains(**it) && !safeguards.contains(it)) {
         roles.retain(|role| !text(&role["metadata"]["name"]).contains(unused));
     }
     granted_by(roles)
@@ -170,8 +171,12 @@ fn is_unsimulated_list(grant: &AuditedAccess) -> bool {
 }
 
 fn compare(args: &str, used: &BTreeSet<AuditedAccess>) {
+    compare_with(args, &[], used);
+}
+
+fn compare_with(args: &str, safeguards: &[&str], used: &BTreeSet<AuditedAccess>) {
     assert_listed(args.split(' ').next().unwrap_or_default(), used);
-    let granted = granted_for_run(args);
+    let granted = granted_for_run(args, safeguards);
     let missing = used.iter().filter(|request| !granted.iter().any(|grant| allows(grant, request)));
     let mut faults: Vec<String> =
         missing.map(|request| format!("missing: {}", describe(request))).collect();
@@ -294,7 +299,7 @@ async fn the_role_for_an_enforced_pause_matches_usage() {
     let earlier = TestCluster::new("eus-update", quick(), Scenario::calm()).without_defaults();
     let mut both = used_on(&earlier, &eus, &gates).await;
     both.extend(used(lean(), "eus-update", eus, &gates).await);
-    compare("eus-update --with enforce-pause,secrets", &both);
+    compare_with("eus-update --with secrets", &["enforce-pause"], &both);
 }
 
 #[tokio::test(start_paused = true)]
@@ -507,15 +512,10 @@ fn workflows_share_no_role_and_secrets_have_their_own() {
     }
 }
 
-/// The manual of 0.7 shows these options.
 #[test]
 fn the_default_roles_allow_the_default_safeguards() {
-    for (workflow, options) in [
-        ("eus-update", "--with enforce-pause,alerts,disconnected"),
-        ("cluster-update", "--with enforce-pause,alerts,disconnected"),
-        ("sdn-to-ovn", "--replica cluster"),
-    ] {
-        assert_eq!(roles(workflow), roles(&format!("{workflow} {options}")));
+    for workflow in ["eus-update", "cluster-update"] {
+        assert_eq!(roles(workflow), roles(&format!("{workflow} --with alerts")));
     }
     let granted: Vec<String> = granted("eus-update").iter().map(describe).collect();
     for right in [

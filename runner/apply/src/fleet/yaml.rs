@@ -47,10 +47,9 @@ impl FilePlace {
     }
 }
 
-/// Whether a text is valid YAML without any key that marks a maintenance file. A file that says
-/// `procedure` for `workflow` is meant as one, and so gets its error.
+/// Whether a text is valid YAML without any key that marks a maintenance file.
 pub fn is_other_yaml(path: &Path, text: &str) -> bool {
-    const MARKS: [&str; 4] = ["workflow", "procedure", "options", "clusters"];
+    const MARKS: [&str; 3] = ["workflow", "options", "clusters"];
     let is_ours = |entry: &YamlNode| MARKS.contains(&entry.key.as_str());
     YamlNode::parse(path, text)
         .is_ok_and(|root| !root.entries().is_ok_and(|entries| entries.iter().any(is_ours)))
@@ -277,8 +276,8 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_says_procedure_is_not_ignored_and_gets_its_error() {
-        let (path, text) = (Path::new("a.yaml"), "procedure: eus-update\n");
+    fn a_file_that_says_procedure_gets_its_error() {
+        let (path, text) = (Path::new("a.yaml"), "procedure: eus-update\nclusters: [a]\n");
         assert!(!is_other_yaml(path, text));
         let failure = FleetFile::parse(path, text, None).err().unwrap();
         let fault = "a.yaml line 1: there is no key procedure in the file";

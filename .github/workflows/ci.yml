@@ -23,13 +23,16 @@ jobs:
     permissions:
       contents: read
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - name: Install Rust
         run: |
           rustup toolchain install "$RUST_VERSION" --profile minimal --component clippy,rustfmt --no-self-update
           rustup default "$RUST_VERSION"
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
       - uses: Swatinem/rust-cache@v2
       - run: .ci/run
 
@@ -39,7 +42,7 @@ jobs:
     permissions:
       contents: read
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: .ci/dependencies advisories

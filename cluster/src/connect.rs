@@ -7,7 +7,6 @@ pub(crate) mod compression;
 pub(crate) mod error;
 mod expiry;
 mod hive;
-mod http_client;
 pub(crate) mod hub;
 pub(crate) mod hub_login;
 pub(crate) mod identity;
@@ -20,7 +19,6 @@ pub(crate) mod program;
 pub(crate) mod refusal;
 pub(crate) mod related;
 mod secret;
-mod tls_sessions;
 
 use crate::client::Cluster;
 use crate::connect::access::ApiAccess;

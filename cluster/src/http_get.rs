@@ -1,22 +1,20 @@
 //! Requests to probe targets, update services and the like, bounded in time and size.
 //!
-//! They use the cluster's HTTP and TLS stack without its credentials. Redirects are not followed.
+//! They do not carry the cluster's credentials. Redirects are not followed.
 
-use std::net::IpAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, Request, StatusCode, Uri, header};
 use http_body_util::{BodyExt as _, Limited};
-use hyper_util::client::proxy::matcher::Matcher;
+use kube::Client;
 use kube::client::Body;
-use kube::{Client, Config};
 use windlass_engine::secrets::REDACTED;
 
 use crate::client::Cluster;
 use crate::connect::error::{root_cause, sending_failed};
 use crate::error::{ApiCall, CallFailure};
+use crate::http_client::{Endpoint, ProxyServer, Route, Trust};
 use crate::token::BearerToken;
 
 /// A running server accepts connections immediately.
@@ -37,10 +35,8 @@ pub struct HttpGet<'a> {
     pub headers: &'a [(&'a str, &'a str)],
     pub body: Option<&'a [u8]>,
     pub limit: Duration,
-    pub proxy: Option<Uri>,
-    /// DER certificates to trust instead of the system's.
-    pub authorities: Option<Vec<Vec<u8>>>,
-    pub ca_file: Option<&'a str>,
+    pub route: Route,
+    pub trust: Trust,
     pub token_file: Option<&'a str>,
     /// Instead of a file's.
     pub token: Option<&'a BearerToken>,
@@ -71,10 +67,7 @@ impl Cluster {
     ) -> BoxFuture<'a, Result<HttpResponse, CallFailure>> {
         let http = &self.external.http;
         let prepare = async move {
-            if let Some(path) = get.ca_file {
-                http.check_ca_file(path)?;
-            }
-            let client = http.client(get.config()).await?;
+            let client = http.client(get.endpoint()).await?;
             if get.token_file.is_some() || get.token.is_some() {
                 http.check_encrypted(self.plain_http(), &get.server.to_string())?;
             }
@@ -118,20 +111,19 @@ impl Cluster {
         self.transport.exchange(call, request).await.map_err(|error| error.to_string())
     }
 
-    /// The proxy through which the API server is reached.
-    pub fn proxy(&self) -> Option<&Uri> {
+    /// The `proxy-url` of the cluster's kubeconfig.
+    pub fn proxy(&self) -> Option<&ProxyServer> {
         self.transport.proxy.as_ref()
     }
 }
 
 impl HttpGet<'_> {
-    fn config(&self) -> Config {
-        let mut config = Config::new(self.server.clone());
-        config.connect_timeout = Some(CONNECT_LIMIT);
-        config.proxy_url.clone_from(&self.proxy);
-        config.root_cert.clone_from(&self.authorities);
-        config.root_cert_file = self.ca_file.map(PathBuf::from);
-        config
+    fn endpoint(&self) -> Endpoint {
+        Endpoint {
+            route: self.route.clone(),
+            connect_limit: CONNECT_LIMIT,
+            ..Endpoint::new(self.server.clone(), self.trust.clone())
+        }
     }
 
     fn request(&self, token: Option<&str>) -> Result<Request<Body>, String> {
@@ -164,28 +156,6 @@ pub fn why_unanswered(failure: &CallFailure) -> String {
         | CallFailure::Fenced(cause)
         | CallFailure::Unreadable(cause) => cause.clone(),
     }
-}
-
-/// The environment's proxy, chosen as for an API server: never for this machine.
-pub fn proxy_for(url: &Uri) -> Result<Option<Uri>, String> {
-    let variable = |name: &str| {
-        let set = |name: String| std::env::var(name).ok().filter(|value| !value.is_empty());
-        set(name.to_uppercase()).or_else(|| set(name.to_owned()))
-    };
-    let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
-    let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-    let name = format!("{}_proxy", url.scheme_str().unwrap_or_default());
-    let Some(mut proxy) = variable(&name).filter(|_| !is_local) else {
-        return Ok(None);
-    };
-    if !proxy.contains("://") {
-        proxy.insert_str(0, "http://");
-    }
-    let address = proxy.replacen("socks5h://", "socks5://", 1).parse();
-    let address = address.map_err(|_| format!("{} is not an address", name.to_uppercase()))?;
-    let exempt = variable("no_proxy").unwrap_or_default();
-    let matcher = Matcher::builder().all(proxy).no(exempt).build_lossy();
-    Ok(matcher.intercept(url).map(|_| address))
 }
 
 /// Sends a request and reads the response up to a limit.

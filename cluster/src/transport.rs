@@ -46,7 +46,8 @@ pub(crate) struct ApiTransport {
     pub(crate) time: ServerTime,
     pub(crate) read_your_writes: ReadYourWrites,
     pub(crate) address: String,
-    pub(crate) proxy: Option<http::Uri>,
+    /// The kubeconfig's `proxy-url`.
+    pub(crate) proxy: Option<crate::http_client::ProxyServer>,
     /// See [`Settings::silence_limit`](crate::Settings::silence_limit).
     pub(crate) silence_limit: Option<Duration>,
     client: watch::Sender<ClientSource>,

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use http::{Request, StatusCode, Uri, header};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use windlass_cluster::outside::ServiceTrust;
+use windlass_cluster::http_client::Trust;
 use windlass_cluster::views::{ConfigMap, SignatureMap, View as _};
 use windlass_cluster::{Cluster, Query};
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
@@ -139,8 +139,7 @@ async fn read_store(
 
 async fn download(cluster: &Cluster, mut url: String) -> Result<Option<Vec<u8>>, String> {
     for _ in 0..=MAX_REDIRECTS {
-        let trust = ServiceTrust::default();
-        let service = cluster.outside().service(&url, &trust).await?;
+        let service = cluster.outside().service(&url, Trust::System).await?;
         let parsed = url.parse::<Uri>().map_err(|error| error.to_string())?;
         let path = parsed.path_and_query().map_or("/", |it| it.as_str());
         let request = Request::get(path).body(Vec::new());

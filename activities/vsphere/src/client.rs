@@ -1,12 +1,11 @@
 //! A session with one vCenter: calls, faults and properties.
 
-use std::path::PathBuf;
-
 use futures::future::BoxFuture;
 use http::{Request, header};
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::json;
-use windlass_cluster::outside::{Service, ServiceResponse, ServiceTrust};
+use windlass_cluster::http_client::Trust;
+use windlass_cluster::outside::{Service, ServiceResponse};
 use windlass_cluster::{CallError, CallFailure, Cluster};
 use windlass_engine::{ActivityContext, ActivityError, FailureKind};
 
@@ -58,11 +57,8 @@ impl<'a> Session<'a> {
         Box::pin(async move {
             let outside = cx.world().outside();
             let refused = |why| ActivityError::permanent("vcenter-login", why);
-            let trust = ServiceTrust {
-                ca_file: outside.variable("GOVC_TLS_CA_CERTS").map(PathBuf::from),
-                authorities: None,
-            };
-            let service = outside.service(&format!("https://{name}"), &trust).await;
+            let trust = Trust::file_or_system(outside.variable("GOVC_TLS_CA_CERTS"));
+            let service = outside.service(&format!("https://{name}"), trust).await;
             let unusable = |why| refused(format!("vCenter {name}: {why}"));
             let mut session = Self {
                 cx,

@@ -1,15 +1,13 @@
 //! Builds a client from a kubeconfig. The kube crate's config is fully resolved, so it reads and
 //! runs nothing itself.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use http::header::{self, HeaderValue, USER_AGENT};
 use http::{Request, Response, Uri};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use hyper_util::client::proxy::matcher::{Intercept, Matcher};
-use kube::client::Body;
+use kube::client::{Body, ConfigExt as _};
 use kube::config::{AuthInfo, AuthProviderConfig};
 use kube::{Client, Config};
 use rustls::RootCertStore;
@@ -17,19 +15,19 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use secrecy::{ExposeSecret as _, SecretString};
-use tower::{BoxError, Service as _};
+use tower::{BoxError, Service as _, ServiceBuilder};
 
 use crate::connect::client_source::ClientSource;
 use crate::connect::compression::{self, LARGEST_RESPONSE, ResponseBody};
 use crate::connect::error::{ConnectError, LoginError, root_cause};
 use crate::connect::expiry::{LoginExpiry, OAUTH_TOKEN};
-use crate::connect::http_client::{self, HttpClient, ServerRoute};
 use crate::connect::kubeconfig::{
     ClusterEntry, ProviderEntry, ResolvedContext, UserEntry, content,
 };
 use crate::connect::login::TokenSource;
 use crate::connect::plugin::Interactivity;
 use crate::connect::secret::known_secret;
+use crate::http_client::{self, Endpoint, HttpService, ProxyServer, Route, Trust, certificates};
 
 /// The user agent, for the cluster's audit log and request counts.
 const AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));
@@ -37,9 +35,9 @@ const AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));
 /// Everything needed to reach one API server.
 pub(crate) struct ApiAccess {
     config: Config,
-    /// The proxy as configured.
-    pub(super) proxy: Option<Uri>,
-    route: Option<Intercept>,
+    /// The kubeconfig's `proxy-url`.
+    pub(super) proxy: Option<ProxyServer>,
+    trust: Trust,
     identity: Option<CertifiedKey>,
     pub(super) login: TokenSource,
 }
@@ -50,14 +48,10 @@ impl ApiAccess {
         let ResolvedContext { cluster, user, namespace } = target;
         let server = address(cluster.server.as_deref())?;
         let mut config = Config::new(server.clone());
-        // Retries must be journaled; kube's own would repeat writes fifteen times.
-        config.default_retry = false;
         config.headers = vec![(USER_AGENT, HeaderValue::from_static(AGENT))];
         config.default_namespace = namespace.unwrap_or_else(|| "default".to_owned());
-        config.accept_invalid_certs = cluster.insecure_skip_tls_verify.unwrap_or(false);
         config.disable_compression = cluster.disable_compression.unwrap_or(false);
         config.tls_server_name.clone_from(&cluster.tls_server_name);
-        config.root_cert = authorities(&cluster)?;
         config.auth_info = AuthInfo {
             impersonate: user.impersonate.clone(),
             impersonate_uid: user.impersonate_uid.clone(),
@@ -65,10 +59,14 @@ impl ApiAccess {
             impersonate_user_extra: user.impersonate_extra.clone(),
             ..AuthInfo::default()
         };
-        let proxy = proxy(&server, cluster.proxy_url.as_deref(), |name| std::env::var(name).ok())?;
-        let (proxy, route) = proxy.unzip();
+        let mut trust = authorities(&cluster)?;
+        if cluster.insecure_skip_tls_verify == Some(true) {
+            trust = Trust::Unverified;
+        }
+        let proxy = cluster.proxy_url.as_deref().map(|url| ProxyServer::parse("proxy-url", url));
+        let proxy = proxy.transpose().map_err(unusable)?;
         let mut access =
-            Self { config, proxy, route, identity: None, login: TokenSource::Tokenless };
+            Self { config, proxy, trust, identity: None, login: TokenSource::Tokenless };
         // Like kubectl, never send credentials unencrypted.
         if server.scheme_str() == Some("https") {
             access.log_in(&cluster, user)?;
@@ -126,7 +124,8 @@ impl ApiAccess {
     }
 
     pub(super) fn verifies_server(&self) -> bool {
-        self.config.cluster_url.scheme_str() == Some("https") && !self.config.accept_invalid_certs
+        self.config.cluster_url.scheme_str() == Some("https")
+            && !matches!(self.trust, Trust::Unverified)
     }
 
     /// The path of the server's address, without a trailing slash.
@@ -144,7 +143,7 @@ impl ApiAccess {
         attendance: Interactivity,
     ) -> Result<ClientSource, ConnectError> {
         let expiry = self.expiry();
-        let Self { config, route: proxy, mut identity, login, .. } = self;
+        let Self { config, proxy, trust, mut identity, login } = self;
         if let TokenSource::Plugin(plugin) = &login {
             let credentials = plugin
                 .begin(attendance)
@@ -160,9 +159,17 @@ impl ApiAccess {
         }
         let namespace = config.default_namespace.clone();
         let wants_gzip = !config.disable_compression;
+        let mut endpoint = Endpoint::new(config.cluster_url.clone(), trust);
+        endpoint.route = proxy.map_or_default(Route::Through);
+        endpoint.tls.identity = identity;
+        endpoint.server_name.clone_from(&config.tls_server_name);
         // An auth-provider's command runs inside, and blocks.
         let built = tokio::task::spawn_blocking(move || {
-            http_client::client(&config, ServerRoute { proxy, identity })
+            let service = ServiceBuilder::new()
+                .option_layer(config.auth_layer()?)
+                .layer(config.extra_headers_layer()?)
+                .service(http_client::build(endpoint)?);
+            Ok::<_, BoxError>(HttpService::new(service))
         })
         .await;
         let client = built.map_err(BoxError::from).flatten().map_err(|error| {
@@ -194,7 +201,7 @@ impl ApiAccess {
 }
 
 async fn authorized(
-    mut client: HttpClient,
+    mut client: HttpService,
     login: Arc<TokenSource>,
     mut request: Request<Body>,
 ) -> Result<Response<Incoming>, BoxError> {
@@ -225,71 +232,20 @@ pub(super) fn address(server: Option<&str>) -> Result<Uri, ConnectError> {
         .map_err(|error| unusable(format!("its server {server:?} is not a valid address: {error}")))
 }
 
-/// The cluster's proxy, or else the environment's, which Go skips for local addresses.
-pub(super) fn proxy(
-    server: &Uri,
-    own: Option<&str>,
-    environment: impl Fn(&str) -> Option<String>,
-) -> Result<Option<(Uri, Intercept)>, ConnectError> {
-    let set = |spellings: [&str; 2]| {
-        spellings.into_iter().find_map(|name| environment(name).filter(|value| !value.is_empty()))
-    };
-    let (proxy, exempt) = match own {
-        Some(own) => (own.to_owned(), String::new()),
-        None if is_here(server) => return Ok(None),
-        None => {
-            let is_secure = server.scheme_str() == Some("https");
-            let proxy = if is_secure {
-                set(["HTTPS_PROXY", "https_proxy"])
-            } else {
-                set(["HTTP_PROXY", "http_proxy"])
-            };
-            let Some(proxy) = proxy else { return Ok(None) };
-            (proxy, set(["NO_PROXY", "no_proxy"]).unwrap_or_default())
-        }
-    };
-    let whole = if proxy.contains("://") { proxy } else { format!("http://{proxy}") };
-    // Do not quote it: it may contain a password.
-    let uri = whole.parse().map_err(|_| {
-        unusable("the proxy (from proxy-url or the environment) is not a valid address")
-    })?;
-    match Matcher::builder().all(&whole).no(&exempt).build_lossy().intercept(server) {
-        Some(way) => Ok(Some((uri, way))),
-        None if exempt.is_empty() => Err(unusable(
-            "the proxy (from proxy-url or the environment) is neither an HTTP nor a SOCKS proxy",
-        )),
-        None => Ok(None),
-    }
-}
-
-fn is_here(server: &Uri) -> bool {
-    let host = server.host().unwrap_or_default().trim_matches(['[', ']']);
-    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
-}
-
 /// The trusted CAs, defaulting to the system's. An unreadable certificate is skipped if others
 /// remain.
-fn authorities(cluster: &ClusterEntry) -> Result<Option<Vec<Vec<u8>>>, ConnectError> {
+fn authorities(cluster: &ClusterEntry) -> Result<Trust, ConnectError> {
     let field = "certificate-authority";
     let text = content(
         field,
         cluster.certificate_authority_data.as_deref(),
         cluster.certificate_authority.as_deref(),
     )?;
-    let Some(text) = text else { return Ok(None) };
+    let Some(text) = text else { return Ok(Trust::System) };
     let readable =
         |certificate: &CertificateDer| RootCertStore::empty().add(certificate.clone()).is_ok();
-    let found: Vec<Vec<u8>> =
-        certificates(&text).filter(|one| readable(one)).map(|one| one.to_vec()).collect();
-    if found.is_empty() {
-        Err(unusable(format!("there is no certificate in its {field}")))
-    } else {
-        Ok(Some(found))
-    }
-}
-
-fn certificates(text: &[u8]) -> impl Iterator<Item = CertificateDer<'static>> {
-    CertificateDer::pem_slice_iter(text).flatten()
+    Trust::only(certificates(&text).filter(readable).collect())
+        .ok_or_else(|| unusable(format!("there is no certificate in its {field}")))
 }
 
 fn key_pair(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, ConnectError> {
@@ -299,8 +255,7 @@ fn key_pair(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, ConnectError
     }
     let key = PrivateKeyDer::from_pem_slice(key)
         .map_err(|_| unusable("there is no private key in its client-key"))?;
-    let pair = CertifiedKey::from_der(chain, key, &super::http_client::crypto_provider());
-    pair.map_err(|error| {
+    http_client::key_pair(chain, key).map_err(|error| {
         unusable(format!("its client-certificate and client-key can't be used: {error}"))
     })
 }

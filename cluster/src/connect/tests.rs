@@ -2,11 +2,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
-use rustls::client::danger::ServerCertVerifier as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::*;
-use crate::connect::http_client::CertificateVerifier;
+use crate::http_client::Trust;
 use crate::testing::{FakeApiServer, Fault, clock};
 use crate::views::Namespace;
 
@@ -280,7 +279,7 @@ fn a_servers_certificate_may_be_its_own_authority() {
     let authority = made(IsCa::Ca(BasicConstraints::Unconstrained));
     let leaf = made(IsCa::NoCa);
     let check = |trusted: &[u8], shown: &[u8], name: &str, now: UnixTime| {
-        let trust = CertificateVerifier::new(&[trusted.to_vec()]).unwrap();
+        let trust = Trust::Certificates(vec![trusted.to_vec().into()]).verifier().unwrap();
         trust
             .verify_server_cert(
                 &CertificateDer::from(shown),
@@ -321,7 +320,7 @@ fn a_refused_certificate_is_explained() {
         let now = Duration::from_secs(
             rcgen::date_time_ymd(now.0, now.1, now.2).unix_timestamp().cast_unsigned(),
         );
-        let trust = CertificateVerifier::new(&[trusted.to_vec()]).unwrap();
+        let trust = Trust::Certificates(vec![trusted.to_vec().into()]).verifier().unwrap();
         let name = ServerName::try_from(name).unwrap();
         let now = UnixTime::since_unix_epoch(now);
         let refused = trust
@@ -356,39 +355,6 @@ fn a_refused_certificate_is_explained() {
         june,
         "its certificate is signed by an authority that is not trusted; check the kubeconfig's \
          certificate-authority",
-    );
-}
-
-/// Catches: the proxy is used although `NO_PROXY` exempts the server.
-#[test]
-fn environment_proxy_applies_only_to_remote_hosts() {
-    let check =
-        |server: &str, own: Option<&str>, environment: &[(&str, &str)], expect: Option<&str>| {
-            let variable = |name: &str| {
-                environment
-                    .iter()
-                    .find(|(known, _)| *known == name)
-                    .map(|(_, value)| (*value).to_owned())
-            };
-            let way = access::proxy(&server.parse().unwrap(), own, variable)
-                .unwrap()
-                .map(|(_, way)| way.uri().to_string());
-            assert_eq!(way.as_deref(), expect, "{server} {own:?} {environment:?}");
-        };
-    let api = "https://api.lab.example:6443";
-    let proxy = [("HTTPS_PROXY", "http://proxy:3128")];
-    check(api, None, &[], None);
-    check(api, None, &proxy, Some("http://proxy:3128/"));
-    check(api, None, &[("https_proxy", "proxy:3128")], Some("http://proxy:3128/"));
-    check(api, None, &[proxy[0], ("NO_PROXY", "lab.example")], None);
-    check(api, None, &[proxy[0], ("no_proxy", "10.0.0.0/8, proxy")], Some("http://proxy:3128/"));
-    check("https://10.1.2.3:6443", None, &[proxy[0], ("no_proxy", "10.0.0.0/8")], None);
-    check("https://127.0.0.1:6443", None, &proxy, None);
-    check(
-        api,
-        Some("socks5://jump:1080"),
-        &[proxy[0], ("NO_PROXY", "*")],
-        Some("socks5://jump:1080/"),
     );
 }
 

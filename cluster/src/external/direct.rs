@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::Uri;
-use kube::{Client, Config};
+use kube::Client;
 use tokio::net::TcpStream;
 use windlass_engine::ActivityError;
 use windlass_engine::secrets::remember;
-use windlass_input::limits::{CERTIFICATES, LOGIN};
+use windlass_input::limits::LOGIN;
 
 use super::{HostTransport, HttpTransport, SSH_FAILED, SSH_MISSING, SshCommand};
 use crate::command::{CommandOutput, find, output};
-use crate::connect::error::root_cause;
 use crate::error::CallFailure;
+use crate::http_client::Endpoint;
 use crate::openstack::{CloudAccess, clouds};
 use crate::plain_http::PlainHttp;
 use crate::transport::ApiTransport;
@@ -124,14 +124,8 @@ fn quoted(word: &str) -> String {
 pub(super) struct DirectHttp;
 
 impl HttpTransport for DirectHttp {
-    fn client(&self, mut config: Config) -> BoxFuture<'_, Result<Client, String>> {
-        // Retries are the engine's, and are journaled.
-        config.default_retry = false;
-        Box::pin(async move {
-            // Reading the certificates blocks.
-            let built = tokio::task::spawn_blocking(move || Client::try_from(config)).await;
-            built.map_err(|error| error.to_string())?.map_err(|error| root_cause(&error))
-        })
+    fn client(&self, endpoint: Endpoint) -> BoxFuture<'_, Result<Client, String>> {
+        Box::pin(endpoint.client())
     }
 
     fn is_api_server(&self, api: &ApiTransport, url: &Uri) -> bool {
@@ -140,14 +134,6 @@ impl HttpTransport for DirectHttp {
 
     fn check_encrypted(&self, allowed: &PlainHttp, url: &str) -> Result<(), String> {
         allowed.check(url)
-    }
-
-    fn check_ca_file(&self, path: &str) -> Result<(), String> {
-        match CERTIFICATES.read(path).map(|bytes| bytes.len()) {
-            Err(error) => Err(format!("the certificates file {path} cannot be read: {error}")),
-            Ok(0) => Err(format!("the certificates file {path} is empty")),
-            Ok(_) => Ok(()),
-        }
     }
 
     fn read_token(&self, path: &str) -> Result<Option<String>, String> {

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::Uri;
-use kube::{Client, Config};
+use kube::Client;
 use tokio::sync::Semaphore;
 use windlass_engine::ActivityError;
 
@@ -21,6 +21,7 @@ use self::direct::{DirectHosts, DirectHttp};
 use self::simulated::{InMemoryHttp, SimulatedHosts};
 use crate::command::{CommandLimits, CommandOutput};
 use crate::error::CallFailure;
+use crate::http_client::Endpoint;
 use crate::openstack::CloudAccess;
 use crate::plain_http::PlainHttp;
 use crate::transport::ApiTransport;
@@ -84,11 +85,6 @@ impl ExternalTransport {
     }
 }
 
-/// The network, whatever transport a cluster has.
-pub(crate) fn direct_http() -> &'static dyn HttpTransport {
-    &DirectHttp
-}
-
 pub(crate) const SSH_MISSING: &str =
     "ssh is not on the PATH; install it, or plan again with another way to the hosts";
 
@@ -124,7 +120,7 @@ pub(crate) trait HostTransport: Send + Sync {
 
 /// Not fenced: callers check the lease first.
 pub(crate) trait HttpTransport: Send + Sync {
-    fn client(&self, config: Config) -> BoxFuture<'_, Result<Client, String>>;
+    fn client(&self, endpoint: Endpoint) -> BoxFuture<'_, Result<Client, String>>;
 
     /// A client for another API server, if this process serves it under `path`.
     fn mounted_api(&self, path: &str) -> Option<Client> {
@@ -137,8 +133,6 @@ pub(crate) trait HttpTransport: Send + Sync {
 
     /// Refuses to send credentials to `url` unencrypted, unless the user allowed it.
     fn check_encrypted(&self, allowed: &PlainHttp, url: &str) -> Result<(), String>;
-
-    fn check_ca_file(&self, path: &str) -> Result<(), String>;
 
     /// Reads a bearer token; `None` if this transport needs none.
     fn read_token(&self, path: &str) -> Result<Option<String>, String>;

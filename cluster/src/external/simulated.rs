@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::BoxFuture;
 use http::{Request, Uri, header};
-use kube::{Client, Config};
+use kube::Client;
 use serde::Deserialize;
 use serde_json::json;
 use windlass_engine::ActivityError;
@@ -15,6 +15,7 @@ use windlass_engine::ActivityError;
 use super::{HostTransport, HttpTransport, SshCommand};
 use crate::command::CommandOutput;
 use crate::error::{ApiCall, CallFailure};
+use crate::http_client::Endpoint;
 use crate::openstack::CloudAccess;
 use crate::plain_http::PlainHttp;
 use crate::transport::ApiTransport;
@@ -92,7 +93,7 @@ async fn send(
 pub(super) struct InMemoryHttp(pub(super) Client);
 
 impl HttpTransport for InMemoryHttp {
-    fn client(&self, _: Config) -> BoxFuture<'_, Result<Client, String>> {
+    fn client(&self, _: Endpoint) -> BoxFuture<'_, Result<Client, String>> {
         Box::pin(async { Ok(self.0.clone()) })
     }
 
@@ -115,10 +116,6 @@ impl HttpTransport for InMemoryHttp {
     }
 
     fn check_encrypted(&self, _: &PlainHttp, _: &str) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn check_ca_file(&self, _: &str) -> Result<(), String> {
         Ok(())
     }
 

@@ -5,17 +5,15 @@ use std::time::Duration;
 
 use http::{HeaderMap, Request, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Limited};
+use kube::Client;
 use kube::core::Status;
-use kube::{Client, Config};
 use serde_json::Value;
 
 use crate::connect::error::{root_cause, sending_failed};
 use crate::error::CallFailure;
 use crate::external::HttpTransport;
+use crate::http_client::{Endpoint, Trust};
 use crate::wire::CALL_LIMIT;
-
-/// A running service accepts connections immediately.
-const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 
 /// A page of 500 ports is half a megabyte.
 const MAX_RESPONSE_BYTES: usize = 32 * 1024 * 1024;
@@ -66,8 +64,7 @@ fn said(body: &[u8]) -> Option<String> {
     Some(if line.chars().count() > SHOWN { format!("{printable}…") } else { printable })
 }
 
-/// A client for all addresses of one server, on the same HTTP and TLS stack as the cluster's,
-/// without its credentials, its proxy or kube's hidden retries.
+/// A client for all addresses of one server.
 pub(super) async fn client(
     http: &dyn HttpTransport,
     server: &str,
@@ -77,10 +74,7 @@ pub(super) async fn client(
     let base: Uri = server
         .parse()
         .map_err(|error| not_sent(format!("{server:?} is not a valid address: {error}")))?;
-    let mut config = Config::new(base);
-    config.connect_timeout = Some(CONNECT_LIMIT);
-    config.root_cert_file = ca_file;
-    http.client(config).await.map_err(not_sent)
+    http.client(Endpoint::new(base, Trust::file_or_system(ca_file))).await.map_err(not_sent)
 }
 
 /// Sends a request and reads the response.

@@ -10,7 +10,7 @@ mod simulated;
 use std::path::Path;
 
 pub use program::{Program, ProgramEnd, RunningProgram};
-pub use service::{Service, ServiceResponse, ServiceTrust, SkipBody};
+pub use service::{Service, ServiceResponse, SkipBody};
 
 use windlass_input::limits::LOGIN;
 

@@ -1,13 +1,12 @@
 //! Requests to one HTTP server, bounded in time and size. Redirects are not followed.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use http::{HeaderMap, Request, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Limited};
+use kube::Client;
 use kube::client::Body;
-use kube::{Client, Config};
 use serde_json::Value;
 
 use super::{Outside, simulated};
@@ -15,22 +14,13 @@ use crate::client::Cluster;
 use crate::command::within;
 use crate::connect::error::{root_cause, sending_failed};
 use crate::error::{ApiCall, CallError, CallFailure};
-use crate::http_get::proxy_for;
+use crate::http_client::{Endpoint, Trust};
 use crate::sent::Sending;
 
-const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 /// Real time, and enough for the largest response over a slow link.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(120);
 /// The manifests of a release take a few megabytes.
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
-
-/// The certificates to trust instead of the system's.
-#[derive(Clone, Debug, Default)]
-pub struct ServiceTrust {
-    pub ca_file: Option<PathBuf>,
-    /// In DER.
-    pub authorities: Option<Vec<Vec<u8>>>,
-}
 
 /// A server. Its connections are kept between requests.
 #[derive(Clone)]
@@ -54,7 +44,7 @@ pub struct SkipBody;
 
 impl<'a> Outside<'a> {
     /// The server of `url`, whose path does not count. Nothing is sent yet.
-    pub async fn service(self, url: &str, trust: &ServiceTrust) -> Result<Service<'a>, String> {
+    pub async fn service(self, url: &str, trust: Trust) -> Result<Service<'a>, String> {
         let invalid = || "the address is not valid; write it as in https://HOST:PORT".to_owned();
         let url: Uri = url.parse().map_err(|_| invalid())?;
         let scheme = url.scheme_str().ok_or_else(invalid)?;
@@ -62,16 +52,8 @@ impl<'a> Outside<'a> {
         let origin = format!("{scheme}://{}", authority.ok_or_else(invalid)?);
         let mut client = None;
         if !self.is_simulated() {
-            let http = crate::external::direct_http();
-            if let Some(path) = &trust.ca_file {
-                http.check_ca_file(&path.to_string_lossy())?;
-            }
-            let mut config = Config::new(origin.parse().map_err(|_| invalid())?);
-            config.connect_timeout = Some(CONNECT_LIMIT);
-            config.proxy_url = proxy_for(&url)?;
-            config.root_cert.clone_from(&trust.authorities);
-            config.root_cert_file.clone_from(&trust.ca_file);
-            client = Some(http.client(config).await?);
+            let endpoint = Endpoint::new(origin.parse().map_err(|_| invalid())?, trust);
+            client = Some(endpoint.client().await?);
         }
         Ok(Service { cluster: self.cluster, origin, client })
     }

@@ -1,4 +1,4 @@
-//! POSTs to a secret address, with the HTTP and TLS stack of probes. Redirects are not followed.
+//! POSTs to a secret address. Redirects are not followed.
 
 use std::error::Error;
 use std::time::Duration;
@@ -8,9 +8,8 @@ use http::header::{CONTENT_TYPE, RETRY_AFTER, USER_AGENT};
 use http::uri::PathAndQuery;
 use http::{Request, StatusCode, Uri};
 use kube::client::Body;
-use kube::{Client, Config};
-use windlass_cluster::PlainHttp;
-use windlass_cluster::http_get::proxy_for;
+use windlass_cluster::http_client::{Endpoint, ProxyRules, Trust};
+use windlass_cluster::{PlainHttp, root_cause};
 use windlass_engine::secrets::REDACTED;
 
 const AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));
@@ -38,11 +37,10 @@ pub(super) enum SendError {
 pub struct WebhookAddress {
     server: Uri,
     path: PathAndQuery,
-    proxy: Option<Uri>,
 }
 
 impl WebhookAddress {
-    /// Checks an address and finds its proxy in the environment. The error quotes neither.
+    /// Checks an address and the proxy that the environment names for it. The error quotes neither.
     pub fn parse(text: &str, plain_http: &PlainHttp) -> Result<Self, String> {
         let invalid = || "the url is not an https:// or http:// address".to_owned();
         let url: Uri = text.parse().map_err(|_| invalid())?;
@@ -57,11 +55,11 @@ impl WebhookAddress {
         plain_http.check(text).map_err(|_| {
             "the url is not encrypted; use https://, or name its host with --allow-http".to_owned()
         })?;
+        ProxyRules::of_environment().proxy_for(&url)?;
         let query = url.query().map_or_default(|query| format!("?{query}"));
         Ok(Self {
             server: format!("{scheme}://{authority}").parse().map_err(|_| invalid())?,
             path: format!("{}{query}", url.path()).parse().map_err(|_| invalid())?,
-            proxy: proxy_for(&url)?,
         })
     }
 
@@ -86,15 +84,8 @@ impl WebhookAddress {
 
     /// Never reads the answer's body, which may echo the address.
     async fn exchange(&self, request: Request<Body>) -> Result<(), SendError> {
-        let mut config = Config::new(self.server.clone());
-        config.proxy_url.clone_from(&self.proxy);
-        config.default_retry = false;
-        // Reading the system's certificates blocks.
-        let client =
-            tokio::task::spawn_blocking(move || Client::try_from(config).map_err(Box::new))
-                .await
-                .map_err(|error| self.failure(&error))?
-                .map_err(|error| self.failure(&error))?;
+        let endpoint = Endpoint::new(self.server.clone(), Trust::System);
+        let client = endpoint.client().await.map_err(SendError::Failed)?;
         let answer = client.send(request).await.map_err(|error| self.failure(&error))?;
         let status = answer.status();
         let wait = answer.headers().get(RETRY_AFTER);
@@ -112,8 +103,7 @@ impl WebhookAddress {
     }
 
     fn failure(&self, error: &(dyn Error + 'static)) -> SendError {
-        let causes = std::iter::successors(Some(error), |&error| error.source());
-        let cause = causes.last().unwrap_or(error).to_string();
+        let cause = root_cause(error);
         // A certificate error names the host.
         SendError::Failed(match self.server.host() {
             Some(host) => cause.replace(host, REDACTED),

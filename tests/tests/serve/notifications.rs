@@ -198,13 +198,17 @@ fn silence_untrusted_certificates_and_proxies_fail_without_the_address() {
     let (untrusted, _) = HookReceiver::start_tls();
     receiver.answer("silent", &[SILENCE]);
     // Loopback, but not by a name that is exempt from proxies.
-    let behind_proxy = receiver.url("proxied").replace("127.0.0.1", "127.1");
+    let forwarded = receiver.url("forwarded").replace("127.0.0.1", "127.1");
+    let behind_proxy = receiver.url("proxied").replace("http://127.0.0.1", "https://127.1");
+    let plain_proxy = HookReceiver::start();
     let mut served = Served::new();
-    served.env("HTTP_PROXY", proxy.address.to_string());
+    served.env("HTTPS_PROXY", proxy.address.to_string());
+    served.env("HTTP_PROXY", plain_proxy.address.to_string());
     let targets = json!({
         "silent": {"type": "webhook", "url": receiver.url("silent"), "timeout": "1s"},
         "untrusted": {"type": "slack", "url": untrusted.url("chat")},
         "proxied": {"type": "slack", "url": behind_proxy},
+        "forwarded": {"type": "slack", "url": forwarded},
         "failing": {"type": "command", "command": "echo no route >&2; exit 6"},
     });
     configure(&mut served, &json!({"targets": targets}));
@@ -216,6 +220,8 @@ fn silence_untrusted_certificates_and_proxies_fail_without_the_address() {
     await_log(&served, "can't notify proxied (gate");
     assert!(untrusted.all().is_empty() && receiver.posts("proxied").is_empty());
     assert_eq!(proxy.all()[0].path, format!("127.1:{}", receiver.address.port()));
+    // An unencrypted request needs no tunnel.
+    assert_eq!(poll("a forwarded request", || plain_proxy.all().first().cloned()).path, forwarded);
     assert!(!served.log().contains(URL_SECRET), "{}", served.log());
 }
 

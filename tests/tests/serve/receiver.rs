@@ -47,19 +47,23 @@ impl HookReceiver {
         Self::listen(None)
     }
 
-    /// Also returns its self-signed certificate, in PEM format.
+    /// Also returns its certificate in PEM format. Like one from `openssl req -x509`, it is
+    /// self-signed and marked as a CA.
     #[expect(deprecated, reason = "ring stays; see docs/dev/decisions.md")]
     pub fn start_tls() -> (Self, String) {
-        let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a key");
-        let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
+        let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        let key = rcgen::KeyPair::generate().expect("a key");
+        let certificate = params.self_signed(&key).expect("a certificate");
+        let key = PrivatePkcs8KeyDer::from(key.serialize_der());
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()
-            .with_single_cert(vec![made.cert.der().clone()], key.into())
+            .with_single_cert(vec![certificate.der().clone()], key.into())
             .expect("the key fits");
-        (Self::listen(Some(Arc::new(config))), made.cert.pem())
+        (Self::listen(Some(Arc::new(config))), certificate.pem())
     }
 
     pub fn url(&self, hook: &str) -> String {

@@ -25,6 +25,7 @@ mod gone_nodes;
 mod histories;
 mod hooks;
 mod hosted;
+mod http_clients;
 mod impact;
 mod judge;
 mod kill;

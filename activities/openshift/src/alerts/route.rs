@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use http::{Method, Uri};
 use serde_json::{Value, json};
-use windlass_cluster::http_get::{HttpGet, HttpResponse, proxy_for};
+use windlass_cluster::http_client::{Route, Trust};
+use windlass_cluster::http_get::{HttpGet, HttpResponse};
 use windlass_cluster::views::ApiResource;
 use windlass_cluster::{BearerToken, Cluster, lease};
 use windlass_common::rbac::{Permission, READ_AUTHORITIES, within};
@@ -82,7 +83,7 @@ pub(super) struct RouteClient<'a> {
     cluster: &'a Cluster,
     service: &'static MonitoringService,
     server: Uri,
-    authorities: Option<Vec<Vec<u8>>>,
+    trust: Trust,
     token: Option<BearerToken>,
 }
 
@@ -109,12 +110,12 @@ impl MonitoringService {
         let find = async {
             let server = self.address(cluster).await?;
             // Without the cluster's own, this machine's authorities verify the server.
-            let authorities = authorities(cluster).await.ok();
+            let trust = authorities(cluster).await.ok().flatten().unwrap_or_default();
             Ok(RouteClient {
                 cluster,
                 service: self,
                 server,
-                authorities: authorities.filter(|found| !found.is_empty()),
+                trust,
                 token: self.token(cluster).await?,
             })
         };
@@ -189,12 +190,9 @@ impl RouteClient<'_> {
             headers: &[("content-type", "application/json")],
             body: body.as_ref().map(String::as_bytes),
             limit: LIMIT,
-            // What leads to the API server also leads to the router.
-            proxy: match self.cluster.proxy() {
-                Some(proxy) => Some(proxy.clone()),
-                None => proxy_for(&self.server)?,
-            },
-            authorities: self.authorities.clone(),
+            // The kubeconfig's proxy leads to the API server, and so also to the router.
+            route: self.cluster.proxy().cloned().map_or_default(Route::Through),
+            trust: self.trust.clone(),
             token: self.token.as_ref(),
             ..HttpGet::default()
         };

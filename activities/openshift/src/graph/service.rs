@@ -3,11 +3,9 @@
 
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use http::Uri;
-use hyper_util::client::proxy::matcher::Matcher;
 use windlass_cluster::Cluster;
+use windlass_cluster::http_client::{ProxyRules, ProxyServer, Route, Trust, certificates};
 use windlass_cluster::http_get::{HttpGet, HttpResponse};
 use windlass_cluster::views::{ConfigMap, Proxy};
 
@@ -89,17 +87,21 @@ fn path_and_query(url: &Uri, query: &str) -> String {
 async fn ask(cluster: &Cluster, url: &Uri, path: &str) -> Result<Vec<u8>, String> {
     let mut trusted = ClusterCaBundle::default();
     let mut causes = Vec::new();
-    let mut tried: Vec<Option<Uri>> = Vec::new();
-    for place in [ProxySource::Kubeconfig, ProxySource::Environment, ProxySource::Cluster] {
-        let Some(proxy) = place.proxy(cluster, url).await.filter(|proxy| !tried.contains(proxy))
-        else {
-            continue;
+    let mut tried = Vec::new();
+    for source in [ProxySource::Kubeconfig, ProxySource::Environment, ProxySource::Cluster] {
+        let proxy = match source.proxy(cluster, url).await {
+            Some(Ok(proxy)) if !tried.contains(&proxy) => proxy,
+            Some(Err(cause)) => {
+                causes.push(cause);
+                continue;
+            }
+            Some(Ok(_)) | None => continue,
         };
         match attempt(cluster, url, path, proxy.as_ref(), &mut trusted).await {
             Ok(answer) if answer.status.is_success() => return Ok(answer.body),
             Ok(answer) => return Err(refusal(&answer)),
             Err(cause) => causes.push(match &proxy {
-                Some(proxy) => format!("{cause} (through the proxy {})", base(proxy)),
+                Some(proxy) => format!("{cause} (through the proxy {proxy})"),
                 None => cause,
             }),
         }
@@ -117,115 +119,84 @@ enum ProxySource {
 }
 
 impl ProxySource {
-    /// This source's proxy for a URL: `Some(None)` for a direct connection, `None` if unspecified.
-    async fn proxy(self, cluster: &Cluster, url: &Uri) -> Option<Option<Uri>> {
-        let first = |names: &[&str]| {
-            names.iter().find_map(|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
-        };
-        let of_environment = match url.scheme_str() {
-            Some("http") => first(&["http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"]),
-            _ => first(&["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"]),
-        };
+    /// This source's proxy for a URL. `Ok(None)` is a direct connection, and `None` means that
+    /// the source has no setting for this URL.
+    async fn proxy(
+        self,
+        cluster: &Cluster,
+        url: &Uri,
+    ) -> Option<Result<Option<ProxyServer>, String>> {
         match self {
-            // The client falls back to the environment's proxy.
-            Self::Kubeconfig => {
-                let environment = of_environment.and_then(|proxy| proxy_address(&proxy));
-                cluster
-                    .proxy()
-                    .cloned()
-                    .filter(|proxy| Some(proxy) != environment.as_ref())
-                    .map(Some)
-            }
-            Self::Environment => {
-                let without = first(&["no_proxy", "NO_PROXY"]).unwrap_or_default();
-                Some(of_environment.and_then(|proxy| unless(&without, &proxy, url)))
-            }
+            Self::Kubeconfig => cluster.proxy().map(|proxy| Ok(Some(proxy.clone()))),
+            Self::Environment => Some(ProxyRules::of_environment().proxy_for(url)),
             Self::Cluster => {
-                let set = cluster.get::<Proxy>(None, "cluster").await.ok().flatten()?.status;
-                let proxy =
-                    if url.scheme_str() == Some("http") { set.http_proxy } else { set.https_proxy };
-                unless(&set.no_proxy, &proxy, url).map(Some)
+                let status = cluster.get::<Proxy>(None, "cluster").await.ok().flatten()?.status;
+                let rules = ProxyRules {
+                    http_proxy: status.http_proxy,
+                    https_proxy: status.https_proxy,
+                    no_proxy: status.no_proxy,
+                };
+                let proxy = rules.proxy_for(url).map_err(|cause| format!("the cluster's {cause}"));
+                (proxy != Ok(None)).then_some(proxy)
             }
         }
     }
-}
-
-/// The proxy for a URL, unless the no-proxy list matches it.
-fn unless(without: &str, proxy: &str, url: &Uri) -> Option<Uri> {
-    Matcher::builder().all(proxy).no(without).build_lossy().intercept(url)?;
-    proxy_address(proxy)
-}
-
-/// As in curl, the scheme defaults to HTTP.
-fn proxy_address(text: &str) -> Option<Uri> {
-    let text = text.replacen("socks5h://", "socks5://", 1);
-    let text = if text.contains("://") { text } else { format!("http://{text}") };
-    text.parse().ok()
 }
 
 /// The cluster's trusted CAs; read once, and only if this machine's are not enough.
 #[derive(Default)]
-struct ClusterCaBundle(Option<Result<Vec<Vec<u8>>, String>>);
+struct ClusterCaBundle(Option<Result<Option<Trust>, String>>);
 
 impl ClusterCaBundle {
-    async fn read(&mut self, cluster: &Cluster) -> Result<Vec<Vec<u8>>, String> {
+    async fn read(&mut self, cluster: &Cluster) -> Result<Option<Trust>, String> {
         if self.0.is_none() {
             self.0 = Some(authorities(cluster).await);
         }
-        self.0.clone().unwrap_or(Ok(Vec::new()))
+        self.0.clone().unwrap_or(Ok(None))
     }
 }
 
-pub async fn authorities(cluster: &Cluster) -> Result<Vec<Vec<u8>>, String> {
+/// The CAs that the cluster trusts, or `None` if it publishes none.
+pub async fn authorities(cluster: &Cluster) -> Result<Option<Trust>, String> {
     let (namespace, names, key) = AUTHORITIES;
     let mut found = Vec::new();
     for name in names {
         let map: Option<ConfigMap> =
             cluster.get(Some(namespace), name).await.map_err(|error| error.to_string())?;
-        found.extend(
-            map.iter().filter_map(|map| map.data.get(key)).flat_map(|pem| certificates(pem)),
-        );
+        if let Some(pem) = map.as_ref().and_then(|map| map.data.get(key)) {
+            found.extend(certificates(pem.as_bytes()));
+        }
     }
-    Ok(found)
-}
-
-/// Extracts the certificates from PEM text, skipping anything else.
-fn certificates(pem: &str) -> Vec<Vec<u8>> {
-    let blocks = pem
-        .split("-----BEGIN CERTIFICATE-----")
-        .skip(1)
-        .filter_map(|rest| rest.split("-----END").next());
-    let decoded = blocks.map(|block| STANDARD.decode(block.split_whitespace().collect::<String>()));
-    decoded.filter_map(Result::ok).collect()
+    Ok(Trust::only(found))
 }
 
 async fn attempt(
     cluster: &Cluster,
     url: &Uri,
     path: &str,
-    proxy: Option<&Uri>,
+    proxy: Option<&ProxyServer>,
     trusted: &mut ClusterCaBundle,
 ) -> Result<HttpResponse, String> {
-    let cause = match exchange(cluster, url, path, proxy, None).await {
+    let cause = match exchange(cluster, url, path, proxy, Trust::System).await {
         Err(cause) if cause.contains("certificate") => cause,
         outcome => return outcome,
     };
     match trusted.read(cluster).await {
-        Ok(authorities) if authorities.is_empty() => Err(cause),
-        Ok(authorities) => exchange(cluster, url, path, proxy, Some(authorities)).await,
+        Ok(None) => Err(cause),
+        Ok(Some(trust)) => exchange(cluster, url, path, proxy, trust).await,
         Err(unread) => {
             Err(format!("{cause}, and the cluster's own CA bundle can't be read: {unread}"))
         }
     }
 }
 
-/// One request on the same HTTP and TLS stack as the cluster's, without its credentials.
+/// Sends one request, without the cluster's credentials.
 async fn exchange(
     cluster: &Cluster,
     url: &Uri,
     path: &str,
-    proxy: Option<&Uri>,
-    authorities: Option<Vec<Vec<u8>>>,
+    proxy: Option<&ProxyServer>,
+    trust: Trust,
 ) -> Result<HttpResponse, String> {
     let base = base(url);
     let get = HttpGet {
@@ -235,8 +206,8 @@ async fn exchange(
         path,
         accept: "application/json",
         limit: RESPONSE_TIMEOUT,
-        proxy: proxy.cloned(),
-        authorities,
+        route: proxy.cloned().map_or(Route::Direct, Route::Through),
+        trust,
         ..HttpGet::default()
     };
     cluster.http_get(&get).await
@@ -266,39 +237,5 @@ mod tests {
             path_and_query(&uri("https://osus.example.com/graph"), "arch=amd64"),
             "/graph?arch=amd64"
         );
-    }
-
-    #[test]
-    fn proxy_applies_unless_no_proxy_matches() {
-        let url = uri("https://osus.apps.example.com/graph");
-        let check = |without: &str, proxy: &str, expect: Option<&str>| {
-            assert_eq!(
-                unless(without, proxy, &url).map(|proxy| proxy.to_string()).as_deref(),
-                expect,
-                "{proxy} without {without}"
-            );
-        };
-        check("", "http://proxy.example.com:3128", Some("http://proxy.example.com:3128/"));
-        check("", "proxy.example.com:3128", Some("http://proxy.example.com:3128/"));
-        check("", "socks5h://127.0.0.1:1080", Some("socks5://127.0.0.1:1080/"));
-        check(".svc,.apps.example.com,10.0.0.0/16", "proxy.example.com:3128", None);
-        check("", "", None);
-    }
-
-    #[test]
-    fn every_certificate_of_a_bundle_is_read() {
-        let block = |text: &str| {
-            format!(
-                "# {text}\n-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
-                STANDARD.encode(text)
-            )
-        };
-        let bundle = [
-            block("one"),
-            "-----BEGIN CERTIFICATE-----\n???\n-----END CERTIFICATE-----".to_owned(),
-            block("two"),
-        ]
-        .concat();
-        assert_eq!(certificates(&bundle), [b"one".to_vec(), b"two".to_vec()]);
     }
 }

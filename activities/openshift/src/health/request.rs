@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use windlass_cluster::Cluster;
+use windlass_cluster::http_client::{Route, Trust};
 use windlass_cluster::http_get::{HttpGet, HttpResponse};
 use windlass_common::local::url::split_url;
 use windlass_engine::secrets::scrub;
@@ -28,7 +29,8 @@ pub(super) async fn ask(
         path: &path,
         accept: "*/*",
         limit: REQUEST_TIMEOUT,
-        ca_file: access.ca_file,
+        route: Route::Direct,
+        trust: Trust::file_or_system(access.ca_file),
         token_file: access.token_file,
         ..HttpGet::default()
     };

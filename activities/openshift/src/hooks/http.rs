@@ -7,7 +7,8 @@ use std::time::Duration;
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
-use windlass_cluster::http_get::{HttpGet, HttpResponse, proxy_for, why_unanswered};
+use windlass_cluster::http_client::Trust;
+use windlass_cluster::http_get::{HttpGet, HttpResponse, why_unanswered};
 use windlass_cluster::{CallFailure, Cluster, PlainHttp, shell};
 use windlass_common::local::url::{check_url, read_url, split_url};
 use windlass_engine::{ActivityError, Effect, FailureKind, OrFail as _};
@@ -153,14 +154,13 @@ impl HookRequest {
         let body = self.body.as_ref().map(|it| variables.fill_json(it).to_string());
         let get = HttpGet {
             method: self.method.parse::<Method>().permanent("hook-failed")?,
-            proxy: proxy_for(&server).permanent("hook-failed")?,
             server,
             path: &path,
             accept: self.header("Accept").unwrap_or("*/*"),
             headers: &self.headers(variables),
             body: body.as_ref().map(String::as_bytes),
             limit,
-            ca_file: self.ca_file.as_deref(),
+            trust: Trust::file_or_system(self.ca_file.as_ref()),
             token_file: self.token_file.as_deref(),
             ..HttpGet::default()
         };

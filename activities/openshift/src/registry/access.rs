@@ -1,15 +1,22 @@
 //! The user's logins for registries, from the files that `oc` and `podman` read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Mutex;
 use windlass_cluster::shell::quote;
 use windlass_engine::secrets::remember;
 use windlass_input::limits::LOGIN;
 
 use super::Repository;
+use super::helper::{self, Credentials, HelperAnswer, HelperFailure};
+
+/// How long a helper's answer is reused. A cloud's helper returns a token that can expire during a
+/// long copy.
+const HELPER_ANSWER_LIFETIME: Duration = Duration::from_mins(5);
 
 /// Paths only, so it can be journaled. The default uses the auth files of `oc`, and the system's
 /// certificates.
@@ -62,14 +69,32 @@ pub(super) fn default_files(variable: impl Fn(&str) -> Option<String>) -> Vec<St
     files.into_iter().flatten().collect()
 }
 
-/// `USER:PASSWORD` in base64, by registry or by a path on it. Has no `Debug`, on purpose.
+/// The credentials in the auth files, and those of the helpers that the files name. It has no
+/// `Debug`, on purpose.
 #[derive(Default)]
-pub(super) struct Logins(BTreeMap<String, String>);
+pub(super) struct Logins {
+    /// The preferred file comes first.
+    files: Vec<FileLogins>,
+    /// By helper and host. The lock is held while a helper runs, so that parallel requests start
+    /// it only once.
+    helper_answers: Mutex<BTreeMap<(String, String), (Instant, HelperAnswer)>>,
+}
+
+struct FileLogins {
+    /// By registry, or by a path on it.
+    stored: BTreeMap<String, Credentials>,
+    /// The name of the helper, by registry.
+    helpers: BTreeMap<String, String>,
+    /// The registries whose credentials `docker login` has put into its `credsStore`.
+    in_docker_store: BTreeSet<String>,
+}
 
 #[derive(Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct AuthFile {
     auths: BTreeMap<String, AuthEntry>,
+    cred_helpers: Option<BTreeMap<String, String>>,
+    creds_store: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -78,6 +103,22 @@ struct AuthEntry {
     auth: String,
     username: String,
     password: String,
+    identitytoken: Option<String>,
+}
+
+impl AuthEntry {
+    fn credentials(&self) -> Option<Credentials> {
+        let login = if self.auth.is_empty() && !self.username.is_empty() {
+            STANDARD.encode(format!("{}:{}", self.username, self.password))
+        } else {
+            self.auth.split_whitespace().collect()
+        };
+        let has_token = self.identitytoken.as_ref().is_some_and(|token| !token.is_empty());
+        if has_token && password_in(&login).is_none_or(|password| password.is_empty()) {
+            return Some(Credentials::IdentityToken);
+        }
+        (!login.is_empty()).then_some(Credentials::Basic(login))
+    }
 }
 
 impl Logins {
@@ -89,37 +130,85 @@ impl Logins {
                  writes one"
             )
         })?;
-        for (key, entry) in file.auths {
-            let login = if entry.auth.is_empty() && !entry.username.is_empty() {
-                STANDARD.encode(format!("{}:{}", entry.username, entry.password))
-            } else {
-                entry.auth.split_whitespace().collect()
-            };
-            // An empty entry stands for a credential helper.
-            if !login.is_empty() {
-                remember_login(&login);
-                self.0.entry(scope_of(&key).to_owned()).or_insert(login);
+        let mut logins = FileLogins {
+            stored: BTreeMap::new(),
+            helpers: file.cred_helpers.unwrap_or_default(),
+            in_docker_store: BTreeSet::new(),
+        };
+        for (key, entry) in &file.auths {
+            let scope = scope_of(key).to_owned();
+            if let Some(credentials) = entry.credentials() {
+                remember_credentials(&credentials);
+                logins.stored.entry(scope).or_insert(credentials);
+            } else if file.creds_store.is_some() {
+                logins.in_docker_store.insert(scope);
             }
         }
+        self.files.push(logins);
         Ok(())
     }
 
-    /// The login with the longest matching path.
-    pub(super) fn of(&self, repository: &Repository) -> Option<&str> {
-        let is_match = |scope: &str| !scope.starts_with('*') && repository.is_within(scope);
-        let mut logins = self.0.iter().rev();
-        logins.find(|(scope, _)| is_match(scope)).map(|(_, login)| login.as_str())
+    /// Finds the credentials that `oc` would use, so that a plan and the copy by `oc` agree.
+    ///
+    /// The longest matching path wins, and then the earliest file. If a file names a helper for the
+    /// registry, the helper replaces that file's own entries. upstream: registry-credential-helpers
+    pub(super) async fn of(
+        &self,
+        repository: &Repository,
+    ) -> Result<Option<Credentials>, HelperFailure> {
+        let host = repository.host();
+        let is_match = |scope: &&str| !scope.starts_with('*') && repository.is_within(scope);
+        let keys = self.files.iter().flat_map(|file| file.stored.keys().map(String::as_str));
+        let scopes: BTreeSet<&str> = keys.filter(is_match).chain([host]).collect();
+        for scope in scopes.into_iter().rev() {
+            for file in &self.files {
+                let found = match file.helpers.get(host) {
+                    Some(name) => self.ask_helper(name, host).await?,
+                    None => file.stored.get(scope).cloned(),
+                };
+                if found.is_some() {
+                    return Ok(found);
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether Docker's `credsStore` has the registry's credentials. `oc` and podman ignore it.
+    pub(super) fn is_in_docker_store(&self, host: &str) -> bool {
+        self.files.iter().any(|file| file.in_docker_store.contains(host))
+    }
+
+    async fn ask_helper(&self, name: &str, host: &str) -> HelperAnswer {
+        let mut answers = self.helper_answers.lock().await;
+        let key = (name.to_owned(), host.to_owned());
+        if let Some((at, answer)) = answers.get(&key)
+            && at.elapsed() < HELPER_ANSWER_LIFETIME
+        {
+            return answer.clone();
+        }
+        let answer = helper::ask(name, host).await;
+        if let Ok(Some(credentials)) = &answer {
+            remember_credentials(credentials);
+        }
+        answers.insert(key, (Instant::now(), answer.clone()));
+        answer
     }
 }
 
-/// A program may print the login as it is stored, or the password in it.
-fn remember_login(login: &str) {
-    remember(login);
-    if let Ok(decoded) = STANDARD.decode(login)
-        && let Some((_, password)) = String::from_utf8_lossy(&decoded).split_once(':')
-    {
-        remember(password);
+/// Registers the secrets for scrubbing. A program might print the encoded form or the password.
+fn remember_credentials(credentials: &Credentials) {
+    if let Credentials::Basic(login) = credentials {
+        remember(login);
+        if let Some(password) = password_in(login) {
+            remember(&password);
+        }
     }
+}
+
+fn password_in(login: &str) -> Option<String> {
+    let decoded = String::from_utf8_lossy_owned(STANDARD.decode(login).ok()?);
+    decoded.split_once(':').map(|(_, password)| password.to_owned())
 }
 
 /// `docker login` has written addresses as keys. Only their host counts.
@@ -134,8 +223,50 @@ fn scope_of(key: &str) -> &str {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_login_is_for_its_registry_or_path_only() {
+    async fn found(logins: &Logins, repository: &str) -> Option<String> {
+        match logins.of(&repository.parse().unwrap()).await {
+            Ok(None) => None,
+            Ok(Some(Credentials::Basic(login))) => Some(login),
+            Ok(Some(Credentials::IdentityToken)) => Some("identity token".to_owned()),
+            Err(failure) => Some(failure.message),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_helper_replaces_the_entries_of_its_own_file() {
+        let mut logins = Logins::default();
+        let first = r#"{"auths": {"a.test/ocp": {"auth": "first"}}, "credHelpers": null}"#;
+        let second = r#"{"credHelpers": {"a.test": "lab", "b.test": "lab", "c.test/ocp": "lab",
+            "d.test": "../lab"}, "auths": {"a.test/own": {"auth": "no"}, "b.test": {"auth": "no"}}}"#;
+        let third = r#"{"credsStore": "lab", "auths": {"b.test": {"auth": "third"}, "c.test": {},
+            "e.test": {"auth": "dTo=", "identitytoken": "t"},
+            "f.test": {"auth": "dTpw", "identitytoken": "t"}}}"#;
+        for text in [first, second, third] {
+            logins.add("file", text).unwrap();
+        }
+        // The helper has credentials for one registry, and none for the other.
+        for (host, login) in [("a.test", Some("helper")), ("b.test", None)] {
+            let answer = Ok(login.map(|login| Credentials::Basic(login.to_owned())));
+            let key = ("lab".to_owned(), host.to_owned());
+            logins.helper_answers.get_mut().insert(key, (Instant::now(), answer));
+        }
+        for (repository, expected) in [
+            ("a.test/ocp/release", Some("first")),
+            ("a.test/own/release", Some("helper")),
+            ("a.test/other", Some("helper")),
+            ("b.test/ocp", Some("third")),
+            ("c.test/ocp", None),
+            ("e.test/ocp", Some("identity token")),
+            ("f.test/ocp", Some("dTpw")),
+        ] {
+            assert_eq!(found(&logins, repository).await.as_deref(), expected, "{repository}");
+        }
+        assert!(found(&logins, "d.test/ocp").await.unwrap().contains("is not on the PATH"));
+        assert!(logins.is_in_docker_store("c.test") && !logins.is_in_docker_store("b.test"));
+    }
+
+    #[tokio::test]
+    async fn a_login_is_for_its_registry_or_path_only() {
         let mut logins = Logins::default();
         let podman = r#"{"auths": {"a.example.com": {"auth": "host"},
             "a.example.com/ocp": {"auth": "path", "email": "me"}, "b.example.com": {}}}"#;
@@ -150,7 +281,7 @@ mod tests {
             ("a.example.com:5000/ocp", None),
             ("a.example.com.example.org/ocp", None),
         ] {
-            assert_eq!(logins.of(&repository.parse().unwrap()), expected);
+            assert_eq!(found(&logins, repository).await.as_deref(), expected);
         }
         let error = logins.add("bad", r#"{"auths": "hunter2"}"#).unwrap_err();
         assert!(error.contains("bad") && !error.contains("hunter2"));

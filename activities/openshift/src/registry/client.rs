@@ -2,21 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, StatusCode, header};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
+use windlass_cluster::http_client::Trust;
 use windlass_cluster::http_get::why_unanswered;
-use windlass_cluster::outside::{Service, ServiceResponse, ServiceTrust};
+use windlass_cluster::outside::{Service, ServiceResponse};
 use windlass_cluster::{CallFailure, Cluster};
 use windlass_common::local::url::split_url;
 use windlass_engine::ActivityError;
 
 use super::access::Logins;
 use super::challenge::{Challenge, token_of};
+use super::helper::{Credentials, HelperFailure};
 use super::request::{RegistryRead, request};
 use super::{Digest, Manifest, RegistryAccess, Repository};
 
@@ -88,6 +90,15 @@ impl RegistryError {
 impl fmt::Display for RegistryError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
+    }
+}
+
+impl From<HelperFailure> for RegistryError {
+    fn from(HelperFailure { message, timed_out }: HelperFailure) -> Self {
+        // A helper that was too slow might answer at the next attempt.
+        let kind =
+            if timed_out { RegistryErrorKind::Unreachable } else { RegistryErrorKind::Denied };
+        Self::new(kind, message)
     }
 }
 
@@ -211,7 +222,7 @@ impl<'a> Registries<'a> {
         };
         let started = write(Method::POST, &path).await?;
         if started.status.is_server_error() {
-            return Err(self.refusal(repository, started.status).into());
+            return Err(self.refusal(repository, started.status).await.into());
         } else if started.status != StatusCode::ACCEPTED {
             let message = format!(
                 "this machine may not push to {repository} ({}); create the repository, or name a \
@@ -255,18 +266,35 @@ impl<'a> Registries<'a> {
             match response.status {
                 StatusCode::OK | StatusCode::PARTIAL_CONTENT => Ok(Some(response.body)),
                 StatusCode::NOT_FOUND => Ok(None),
-                status => Err(self.refusal(repository, status)),
+                status => Err(self.refusal(repository, status).await),
             }
         })
     }
 
-    fn refusal(&self, repository: &Repository, status: StatusCode) -> RegistryError {
-        let host = repository.host();
+    async fn refusal(&self, repository: &Repository, status: StatusCode) -> RegistryError {
         if !matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
-            return RegistryError::unreachable(host, &format!("it answers {status}"));
+            return RegistryError::unreachable(repository.host(), &format!("it answers {status}"));
         }
-        let why = match self.logins.of(repository) {
-            Some(_) => format!("{host} refuses this machine's login for {repository}"),
+        match self.logins.of(repository).await {
+            Ok(credentials) => self.denial(repository, credentials.as_ref()),
+            Err(failure) => failure.into(),
+        }
+    }
+
+    fn denial(&self, repository: &Repository, credentials: Option<&Credentials>) -> RegistryError {
+        let host = repository.host();
+        let why = match credentials {
+            Some(Credentials::Basic(_)) => {
+                format!("{host} refuses this machine's login for {repository}")
+            }
+            Some(Credentials::IdentityToken) => format!(
+                "the credentials for {repository} are an identity token, but windlass needs a user \
+                 and a password"
+            ),
+            None if self.logins.is_in_docker_store(host) => format!(
+                "the credentials for {host} are in Docker's credsStore, but windlass and oc only \
+                 run a credential helper that credHelpers names"
+            ),
             None => format!("this machine has no login for {repository}"),
         };
         RegistryError::denied(format!(
@@ -281,15 +309,20 @@ impl<'a> Registries<'a> {
         challenged: &ServiceResponse,
         actions: &str,
     ) -> Result<String, RegistryError> {
-        let basic = self.logins.of(repository).map(|login| format!("Basic {login}"));
-        let refused = || self.refusal(repository, StatusCode::UNAUTHORIZED);
+        let credentials = self.logins.of(repository).await?;
+        let basic = match &credentials {
+            Some(Credentials::Basic(login)) => Some(format!("Basic {login}")),
+            // A public repository gives a token without credentials.
+            Some(Credentials::IdentityToken) | None => None,
+        };
+        let refused = || self.denial(repository, credentials.as_ref());
         let scope = format!("repository:{}:{actions}", repository.path());
         match Challenge::of(&challenged.headers, &scope).ok_or_else(refused)? {
             Challenge::Basic => basic.ok_or_else(refused),
             Challenge::Bearer { url } => {
                 let response = self.follow(RegistryRead::Plain, &url, basic.as_deref()).await?;
                 if response.status != StatusCode::OK {
-                    return Err(self.refusal(repository, response.status));
+                    return Err(self.refusal(repository, response.status).await);
                 }
                 let token = token_of(&response.body).ok_or_else(refused)?;
                 Ok(format!("Bearer {token}"))
@@ -359,14 +392,12 @@ impl<'a> Registries<'a> {
     async fn ways_to(&self, origin: &str) -> Result<Vec<Service<'a>>, RegistryError> {
         let plain = origin.replacen("https://", "http://", 1);
         let is_allowed = plain != origin && self.cluster.plain_http().check(&plain).is_ok();
-        let own = self.access.ca_file.as_ref().map(PathBuf::from);
-        let own = own.map(|file| (origin, Some(file)));
-        let usual = [Some((origin, None)), is_allowed.then_some((&*plain, None))];
+        let own = self.access.ca_file.as_ref().map(|file| (origin, Trust::File(file.into())));
+        let usual = [Some((origin, Trust::System)), is_allowed.then_some((&*plain, Trust::System))];
         let ways: Vec<_> = [own].into_iter().chain(usual).flatten().collect();
         let mut services = Vec::new();
-        for (url, ca_file) in ways {
-            let trust = ServiceTrust { ca_file, authorities: None };
-            let service = self.cluster.outside().service(url, &trust).await;
+        for (url, trust) in ways {
+            let service = self.cluster.outside().service(url, trust).await;
             services.push(service.map_err(RegistryError::denied)?);
         }
         Ok(services)

@@ -4,6 +4,7 @@ mod access;
 mod challenge;
 mod client;
 mod contents;
+mod helper;
 mod manifest;
 mod payload;
 mod reference;

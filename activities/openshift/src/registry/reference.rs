@@ -1,8 +1,9 @@
 //! The names of repositories and images.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::str::FromStr;
 
+use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
@@ -15,12 +16,7 @@ pub struct Digest(String);
 
 impl Digest {
     pub fn of(bytes: &[u8]) -> Self {
-        let mut text = ALGORITHM.to_owned();
-        for byte in digest(&SHA256, bytes).as_ref() {
-            // Writing to a string can't fail.
-            _ = write!(text, "{byte:02x}");
-        }
-        Self(text)
+        Self(format!("{ALGORITHM}{}", HEXLOWER.encode(digest(&SHA256, bytes).as_ref())))
     }
 
     pub fn as_str(&self) -> &str {
@@ -46,9 +42,9 @@ impl FromStr for Digest {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+        let is_sha256 = |hex: &str| HEXLOWER.decode(hex.as_bytes()).is_ok_and(|it| it.len() == 32);
         match text.strip_prefix(ALGORITHM) {
-            Some(hex) if hex.len() == 64 && hex.bytes().all(is_digit) => Ok(Self(text.to_owned())),
+            Some(hex) if is_sha256(hex) => Ok(Self(text.to_owned())),
             Some(_) | None => {
                 Err(format!("{text:?} is not a digest; write sha256: and 64 hexadecimal digits"))
             }

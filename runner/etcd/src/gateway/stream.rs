@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
+use windlass_cluster::root_cause;
 
 use super::failure::{GatewayFailure, quoted};
-use super::transport::{GatewayResult, IoThread, MAX_REPLY_BYTES, root_cause};
+use super::transport::{GatewayResult, IoThread, MAX_REPLY_BYTES};
 use super::wire::GatewayLine;
 use crate::api::{KvChange, KvStream};
 use crate::error::{EtcdError, EtcdResult};

@@ -1,6 +1,8 @@
 //! Connections to the members, on the I/O thread.
+//!
+//! This client shares its TLS settings with all others, but has its own pool and uses no proxy. It
+//! must know whether a request that timed out was sent, and hyper's pool does not tell that.
 
-use std::error::Error;
 use std::future::Future;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -18,6 +20,7 @@ use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
+use windlass_cluster::root_cause;
 
 use super::failure::GatewayFailure;
 use crate::address::host_of;
@@ -225,11 +228,4 @@ fn oversized() -> GatewayFailure {
 
 fn silent(time_limit: Duration) -> GatewayFailure {
     GatewayFailure::Unknown(format!("no reply within {} s", time_limit.as_secs()))
-}
-
-pub(super) fn root_cause(mut error: &dyn Error) -> String {
-    while let Some(source) = error.source() {
-        error = source;
-    }
-    error.to_string()
 }

@@ -5,7 +5,7 @@ use rustls::NamedGroup;
 use rustls::client::{ClientSessionStore, Tls12ClientSessionValue, Tls13ClientSessionValue};
 use rustls::pki_types::ServerName;
 
-/// The last session with each server that one client talks to: its API server, and perhaps a proxy.
+/// The last session with each server that one client talks to: usually one, and perhaps a proxy.
 ///
 /// rustls's own store keeps eight for each, and a server has a client for each of its clusters.
 #[derive(Debug, Default)]
@@ -77,7 +77,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::connect::http_client::crypto_provider;
+    use crate::http_client::tls::crypto_provider;
 
     struct TlsPeers {
         client: Arc<ClientConfig>,

@@ -4,6 +4,7 @@
 
 mod command;
 mod context;
+mod field_path;
 mod file;
 mod http;
 mod job;

@@ -77,6 +77,7 @@ fn a_bad_hook_is_refused_with_its_line() {
         X, patch: {OBJECT, set: {data: {a: b}}}, undo: {TRUE} => a patch reverts itself
         X, patch: {api_version: v1, resource: secrets, name: b, set: {a: b}} => a Secret's values
         X, wait: {api_version: v1, resource: Pod, name: b, condition: Ready} => write the plural
+        X, wait: {OBJECT, condition: A, changes: 'a[b]'} => `changes` is not a valid field path
         X, wait: {OBJECT} => it waits for nothing";
     for case in cases.lines() {
         let (fields, expected) = case.trim().split_once(" => ").unwrap();

@@ -11,6 +11,7 @@ use windlass_common::poll::{self, Limit, Look};
 use windlass_engine::{ActivityContext, ActivityError, FailureKind};
 
 use super::context::HookOutput;
+use super::field_path::FieldPath;
 use super::object::HookObject;
 use super::patch::{contains, replaced};
 
@@ -54,11 +55,13 @@ impl HookWait {
                 "it waits for nothing; add condition: Ready, or until: {status: {phase: Done}}";
             return Err(why.to_owned());
         }
-        let has_gap = |path: &String| path.split('.').any(str::is_empty);
-        if self.changes.as_ref().is_some_and(has_gap) {
-            return Err("`changes` names no field; write it as status.reconciledAt".to_owned());
-        }
+        self.changing_field()?;
         self.object().check()
+    }
+
+    fn changing_field(&self) -> Result<Option<FieldPath>, String> {
+        let parsed = self.changes.as_deref().map(str::parse).transpose();
+        parsed.map_err(|why| format!("`changes` is not a valid field path: {why}"))
     }
 
     pub(super) fn describe(&self) -> String {
@@ -74,11 +77,13 @@ impl HookWait {
         cx: &ActivityContext<Cluster>,
         limit: Duration,
     ) -> Result<HookOutput, ActivityError> {
+        // A run that an older release planned can have a path that the plan would now refuse.
+        let field = self.changing_field().map_err(|why| HookOutput::default().failure(&why))?;
         let first = OnceLock::new();
         let look = || async {
             let object = self.object().get(cx.world()).await?;
             Ok(object.map_or(Err("there is no such object".to_owned()), |it| {
-                self.judge_change(&it, &first)?;
+                self.judge_change(field.as_ref(), &it, &first)?;
                 self.judge(&it)
             }))
         };
@@ -86,12 +91,17 @@ impl HookWait {
     }
 
     /// Compares the field of `changes` with its `first` value, so that no two clocks are compared.
-    fn judge_change(&self, object: &Value, first: &OnceLock<Value>) -> Result<(), String> {
-        let Some(path) = &self.changes else {
+    fn judge_change(
+        &self,
+        field: Option<&FieldPath>,
+        object: &Value,
+        first: &OnceLock<Value>,
+    ) -> Result<(), String> {
+        let Some((path, field)) = self.changes.as_ref().zip(field) else {
             return Ok(());
         };
-        let now = path.split('.').fold(object, |part, name| &part[name]);
-        if first.get_or_init(|| now.clone()) == now {
+        let now = field.read(object)?;
+        if *first.get_or_init(|| now.clone()) == now {
             return Err(format!("its {path} is still {now}"));
         }
         Ok(())

@@ -18,6 +18,7 @@ pub mod machine_daemon;
 pub mod monitoring;
 pub mod outside;
 pub mod processes;
+pub mod quantity;
 pub mod reach;
 pub mod releases;
 pub mod rng;

@@ -2,7 +2,11 @@
 
 use serde_json::Value;
 
-use crate::world::json::text;
+use crate::quantity::quantity;
+
+const MIB: f64 = 1024.0 * 1024.0;
+/// This is more than any node has, and small enough that the sum over a node's pods can't overflow.
+const TOO_MUCH: u32 = u32::MAX;
 
 /// CPU and memory: a pod's requests or a node's capacity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -12,18 +16,36 @@ pub(super) struct Amount {
 }
 
 impl Amount {
-    /// The total requests of a pod's containers.
+    /// The total requests of a pod's containers. A pod with an invalid request fits on no node.
     pub(super) fn requested(pod: &Value) -> Self {
         let containers = pod["spec"]["containers"].as_array().into_iter().flatten();
         containers
-            .map(|c| Self::read(&c["resources"]["requests"]))
+            .map(|c| Self::parse(&c["resources"]["requests"], TOO_MUCH))
             .fold(Self::default(), Self::plus)
     }
 
+    /// A node's allocatable resources. A node has none of a resource whose quantity is invalid.
     pub(super) fn read(resources: &Value) -> Self {
+        Self::parse(resources, 0)
+    }
+
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "a quantity is not negative, and the cast saturates at `TOO_MUCH`"
+    )]
+    fn parse(resources: &Value, if_invalid: u32) -> Self {
+        let read = |name: &str, convert: fn(f64) -> f64| {
+            let field = &resources[name];
+            let Some(value) = quantity(field) else {
+                tracing::warn!("the simulator can't read the {name} quantity {field}");
+                return u64::from(if_invalid);
+            };
+            u64::from(convert(value) as u32)
+        };
         Self {
-            cpu_millis: cpu_millis(text(resources, "/cpu")),
-            memory_mib: memory_mib(text(resources, "/memory")),
+            cpu_millis: read("cpu", |cores| (cores * 1000.0).round()),
+            memory_mib: read("memory", |bytes| bytes / MIB),
         }
     }
 
@@ -55,30 +77,6 @@ impl NodeLoad {
     }
 }
 
-/// Parses a CPU quantity: `2`, `1500m`.
-fn cpu_millis(text: &str) -> u64 {
-    match text.strip_suffix('m') {
-        Some(millis) => millis.parse().unwrap_or(0),
-        None => text.parse::<u64>().unwrap_or(0) * 1000,
-    }
-}
-
-/// Parses a memory quantity into whole MiB: `1Gi`, `128Mi`, `30981228Ki`, or bytes.
-fn memory_mib(text: &str) -> u64 {
-    let (number, mib): (&str, fn(u64) -> u64) =
-        match text.char_indices().find(|(_, c)| c.is_ascii_alphabetic()) {
-            None => (text, |n| n / 1024 / 1024),
-            Some((at, _)) => match &text[at..] {
-                "Ki" => (&text[..at], |n| n / 1024),
-                "Mi" => (&text[..at], |n| n),
-                "Gi" => (&text[..at], |n| n * 1024),
-                "Ti" => (&text[..at], |n| n * 1024 * 1024),
-                _ => ("", |n| n),
-            },
-        };
-    mib(number.parse().unwrap_or(0))
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -86,19 +84,28 @@ mod tests {
     use super::*;
 
     #[test]
+    fn an_invalid_quantity_never_makes_a_pod_fit() {
+        let resources = json!({ "cpu": "x", "memory": "7Xi" });
+        let pod = json!({ "spec": { "containers": [{ "resources": { "requests": resources } }] } });
+        let too_much = u64::from(TOO_MUCH);
+        assert_eq!(Amount::requested(&pod), Amount { cpu_millis: too_much, memory_mib: too_much });
+        assert_eq!(Amount::read(&resources), Amount::default());
+    }
+
+    #[test]
     fn quantities_are_read() {
-        for (text, expected) in [("2", 2000), ("1500m", 1500), ("", 0), ("x", 0)] {
-            assert_eq!(cpu_millis(text), expected, "{text}");
+        for (text, expected) in [("2", 2000), ("1500m", 1500), ("0.29", 290), ("1m", 1)] {
+            assert_eq!(Amount::read(&json!({ "cpu": text })).cpu_millis, expected, "{text}");
         }
         for (text, expected) in [
             ("1Gi", 1024),
+            ("1.5Gi", 1536),
             ("128Mi", 128),
             ("2048Ki", 2),
             ("1073741824", 1024),
-            ("7Xi", 0),
-            ("", 0),
+            ("500G", 476_837),
         ] {
-            assert_eq!(memory_mib(text), expected, "{text}");
+            assert_eq!(Amount::read(&json!({ "memory": text })).memory_mib, expected, "{text}");
         }
         let container =
             |cpu: &str| json!({ "resources": { "requests": { "cpu": cpu, "memory": "1Gi" } } });

@@ -409,25 +409,18 @@ fn max_unhealthy(check: &Value, machines: usize) -> usize {
     }
 }
 
-/// Parses a Go duration: `300s`, `10m`, `1h30m`.
+/// Parses a Go duration such as `300s` or `1h30m`. An empty or negative one is zero. An invalid one
+/// is a century, so that such a timeout does not expire at once and delete a machine.
 pub fn duration(text: &str) -> TimeDelta {
-    let mut total = 0.0;
-    let mut number = String::new();
-    for c in text.chars() {
-        if c.is_ascii_digit() || c == '.' {
-            number.push(c);
-            continue;
+    let seconds = match text.parse::<kube::core::Duration>() {
+        Ok(parsed) if parsed.is_negative() => 0.0,
+        Ok(parsed) => std::time::Duration::from(parsed).as_secs_f64(),
+        Err(error) => {
+            tracing::warn!("the simulator can't read the duration {text:?}: {error}");
+            f64::INFINITY
         }
-        let seconds = match c {
-            'h' => 3600.0,
-            'm' => 60.0,
-            's' => 1.0,
-            _ => 0.0,
-        };
-        total += number.parse::<f64>().unwrap_or(0.0) * seconds;
-        number.clear();
-    }
-    crate::clock::minutes(total / 60.0)
+    };
+    crate::clock::minutes(seconds / 60.0)
 }
 
 /// The pool and the zone that a machine set serves, from its name `INFRA-POOL-ZONE`.
@@ -464,5 +457,8 @@ mod tests {
         {
             assert_eq!(duration(text), TimeDelta::seconds(seconds), "{text}");
         }
+        assert_eq!(duration("500ms"), TimeDelta::milliseconds(500));
+        assert_eq!(duration("-5m"), TimeDelta::zero());
+        assert_eq!(duration("2d"), TimeDelta::days(36_525));
     }
 }

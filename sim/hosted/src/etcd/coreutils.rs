@@ -6,7 +6,7 @@ use std::{fs, io};
 use windlass_sim_common::containers::Output;
 use windlass_sim_common::machine_daemon::frame;
 
-use super::disks::{ContainerFiles, MountedPath, quantity, strerror, usage};
+use super::disks::{ContainerFiles, MountedPath, strerror, usage};
 
 /// Programs that change no file.
 pub(super) const READERS: [&str; 9] =
@@ -115,12 +115,16 @@ fn operand<'a>(words: &[&'a str], name: &str) -> Option<&'a str> {
     words.find_map(|word| word.strip_prefix(name)?.strip_prefix('='))
 }
 
+fn number(words: &[&str], name: &str) -> Option<u64> {
+    operand(words, name)?.parse().ok()
+}
+
 /// The bytes that `dd` reads before it stops. Without `fullblock`, a short read counts as a block.
 pub(super) fn dd_limit(words: &[&str]) -> u64 {
-    let Some(count) = operand(words, "count").map(quantity) else {
+    let Some(count) = number(words, "count") else {
         return u64::MAX;
     };
-    let block = operand(words, "bs").map_or(512, quantity).max(1);
+    let block = number(words, "bs").unwrap_or(512).max(1);
     let flags = operand(words, "iflag").unwrap_or_default();
     let read = if flags.contains("fullblock") { block } else { block.min(READ_BYTES) };
     if flags.contains("count_bytes") {
@@ -134,6 +138,11 @@ fn dd(words: &[&str], input: &[u8], files: &ContainerFiles) -> Option<Output> {
     let known = ["of=", "bs=", "count=", "iflag=", "conv=fsync", "status="];
     let is_known = |word: &&str| known.iter().any(|start| word.starts_with(start));
     let target = operand(words, "of").filter(|_| words.iter().all(is_known))?;
+    // Sizes with a suffix, such as `64K`, are not simulated.
+    let has_suffix = |name| operand(words, name).is_some() && number(words, name).is_none();
+    if has_suffix("bs") || has_suffix("count") {
+        return None;
+    }
     let path = files.find(target);
     let failed = |what: &str, error: io::Error| {
         Output::failed(1, format!("dd: {what} '{target}': {}\n", strerror(&error)))
@@ -149,7 +158,7 @@ fn dd(words: &[&str], input: &[u8], files: &ContainerFiles) -> Option<Output> {
         return Some(Output::default());
     }
     let bytes = input.len() as u64;
-    let block = operand(words, "bs").map_or(512, quantity).max(1);
+    let block = number(words, "bs").unwrap_or(512).max(1);
     let records = format!("{}+{}", bytes / block, (bytes % block).min(1));
     let report = format!("{records} records in\n{records} records out\n{bytes} bytes copied\n");
     Some(Output::failed(0, report))

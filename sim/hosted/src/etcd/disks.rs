@@ -8,6 +8,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use tempfile::TempDir;
 use windlass_sim_common::machine_daemon::frame;
+use windlass_sim_common::quantity::quantity;
 use windlass_sim_common::store::Store;
 use windlass_sim_common::store::resources::PERSISTENTVOLUMECLAIMS;
 use windlass_sim_common::world::json::{namespace, text};
@@ -181,7 +182,7 @@ impl EtcdDisks {
         Ok(ContainerMount {
             at: "/var/lib".to_owned(),
             root,
-            capacity: quantity(text(&object, "/spec/resources/requests/storage")),
+            capacity: requested_bytes(&object)?,
             writable: true,
             claim: Some(claim.to_owned()),
         })
@@ -254,18 +255,16 @@ fn install(root: &Path, tools: Option<EtcdVersion>) -> io::Result<()> {
     programs.try_for_each(|program| write_file(&root.join("usr/bin").join(program), b""))
 }
 
-/// Bytes in a quantity such as `8Gi` or `64K`; 0 if it is none.
-pub(super) fn quantity(text: &str) -> u64 {
-    let unit = text.trim_start_matches(|c: char| c.is_ascii_digit());
-    let number: u64 = text[..text.len() - unit.len()].parse().unwrap_or(0);
-    let shift = match unit.chars().next() {
-        Some('K' | 'k') => 10,
-        Some('M') => 20,
-        Some('G') => 30,
-        Some('T') => 40,
-        _ => 0,
-    };
-    number.saturating_mul(1 << shift)
+/// The bytes that a PersistentVolumeClaim requests.
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "a quantity is not negative, and the cast saturates"
+)]
+fn requested_bytes(claim: &Value) -> io::Result<u64> {
+    let size = &claim["spec"]["resources"]["requests"]["storage"];
+    let invalid = || io::Error::other(format!("the claim's size {size} is not a valid quantity"));
+    quantity(size).map(|bytes| bytes as u64).ok_or_else(invalid)
 }
 
 /// The message of the C library.
@@ -279,4 +278,22 @@ pub(super) fn strerror(error: &io::Error) -> String {
     let found = known.iter().find(|(kind, _)| *kind == error.kind());
     let plain = own.split(" (os error").next().unwrap_or_default();
     found.map_or(plain, |(_, text)| text).to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_claim_has_the_size_that_it_requests() {
+        let bytes = |size: &str| {
+            let claim = json!({ "spec": { "resources": { "requests": { "storage": size } } } });
+            requested_bytes(&claim).ok()
+        };
+        assert_eq!(bytes("8G"), Some(8_000_000_000));
+        assert_eq!(bytes("1.5Gi"), Some(3 << 29));
+        assert_eq!(bytes("8GB"), None);
+    }
 }

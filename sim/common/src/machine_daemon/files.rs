@@ -42,7 +42,7 @@ impl HostFiles {
                 Output::success(format!("{line}  {path}\n"))
             }),
             ["tar", "-tzf", path] => self.read("tar", path, |file| {
-                let refusal = || Output::failed(2, "gzip: stdin: not in gzip format\n");
+                let refusal = |_| Output::failed(2, "gzip: stdin: not in gzip format\n");
                 archive::list(file).map_or_else(refusal, Output::success)
             }),
             ["dd", ref operands @ ..] => self.dd(operands)?,

@@ -13,6 +13,7 @@ mod credentials;
 mod egress;
 pub mod hosted;
 mod kuryr;
+mod label_query;
 mod layered;
 mod machine;
 mod message;
@@ -61,6 +62,7 @@ pub use kuryr::{
     CloudId, KuryrLoadBalancer, KuryrLoadBalancerStatus, KuryrNetwork, KuryrNetworkPolicy,
     KuryrNetworkPolicyStatus, KuryrNetworkStatus, KuryrPort, KuryrPublicIp, NetworkPolicy,
 };
+pub use label_query::LabelQuery;
 pub use layered::{
     BareMetalHost, BareMetalHostSpec, CephCluster, CephClusterSpec, CephClusterStatus, CephDetail,
     CephHealth, EtcdOperator, EtcdOperatorStatus, ExternalCeph, Lease, LeaseSpec,

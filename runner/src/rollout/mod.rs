@@ -4,6 +4,6 @@ mod selection;
 mod sources;
 mod waves;
 
-pub use selection::{ClusterSelection, LabelQuery, Labels, NamePattern};
+pub use selection::{ClusterSelection, Labels, NamePattern};
 pub use sources::{ClusterSource, DiscoveredCluster, Discovery, MOST_CLUSTERS, SourceKind};
 pub use waves::{HUB_WAVE, LAST_WAVE, WaveCandidate, WaveRule, assign_waves};

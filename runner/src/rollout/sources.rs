@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use windlass_cluster::views::LabelQuery;
 use windlass_cluster::{Connection, HubEntry, HubInventory, Query};
 use windlass_input::files_in;
 
-use super::selection::{LabelQuery, Labels, NamePattern};
+use super::selection::{Labels, NamePattern};
 use crate::connect::access::{ClusterAccess, ClusterEndpoint};
 use crate::connect::contexts::KnownContext;
 use crate::failure::Failure;

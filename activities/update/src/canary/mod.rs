@@ -14,7 +14,6 @@ mod form;
 mod healthy;
 mod left;
 mod select;
-mod selector;
 mod spec;
 
 pub use baseline::{FindWaveBaseline, NodeBaseline, WaveBaseline};

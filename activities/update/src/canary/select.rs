@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::{MachineConfigPool, Node, View};
+use windlass_cluster::views::{LabelQuery, MachineConfigPool, Node, View};
 use windlass_cluster::{NodeName, RenderedConfig, membership};
 use windlass_common::condition::rolled_out_config;
 use windlass_common::condition::{configuring, not_ready, pool_troubles};
 use windlass_common::parse::{find_node, in_natural_order};
 use windlass_openshift::wave::{CanaryNode, Wave};
 
-use super::selector::parse_selector;
 use super::spec::{CanarySpec, WaveSelect, WaveSpec};
 
 const ZONE: &str = "topology.kubernetes.io/zone";
@@ -161,16 +160,17 @@ impl<'a> WaveSelection<'a> {
     }
 
     fn take_selected(&mut self, wave: &'a WaveSpec, selector: &str) {
-        let Ok(parsed) = parse_selector(selector) else {
+        let Ok(parsed) = selector.parse::<LabelQuery>() else {
             self.problems.push(format!("wave {}: {selector:?} is not a label selector", wave.name));
             return;
         };
         let selected: Vec<(&str, &Node)> =
             self.members.iter().map(|(name, node)| (*name, *node)).collect();
+        let no_labels = BTreeMap::new();
+        let matches =
+            |node: &Node| parsed.matches(node.metadata.labels.as_ref().unwrap_or(&no_labels));
         let mut count = 0;
-        for (name, node) in
-            selected.into_iter().filter(|(_, node)| parsed.selects(node.metadata.labels.as_ref()))
-        {
+        for (name, node) in selected.into_iter().filter(|(_, node)| matches(node)) {
             if let Some(why) = unfit(node) {
                 self.evidence
                     .push(format!("wave {}: node {name} is left out: it {why}", wave.name));

@@ -1,11 +1,10 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Deserializer, Serialize};
+use windlass_cluster::views::LabelQuery;
 use windlass_cluster::{NodeName, PoolName};
 use windlass_common::parse::{duration, number, one_or_many, read_yaml};
 use windlass_openshift::health::HealthProbes;
-
-use crate::canary::selector::parse_selector;
 
 /// The only valid source pool: a node can be in `worker` and at most one custom pool.
 const SOURCE: &str = "worker";
@@ -222,7 +221,13 @@ impl WaveSpec {
             }
             WaveSelect::Nodes(nodes) if nodes.is_empty() => Err("it lists no nodes".to_owned()),
             WaveSelect::Nodes(_) => Ok(()),
-            WaveSelect::Labels(selector) => parse_selector(selector).map(drop),
+            WaveSelect::Labels(selector) => match selector.parse::<LabelQuery>() {
+                Ok(_) => Ok(()),
+                Err(why) => Err(format!(
+                    "{why}; write key=value, key!=value, key in (a,b), key or !key, with commas \
+                     between"
+                )),
+            },
         }
     }
 }

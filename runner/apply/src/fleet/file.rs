@@ -4,11 +4,11 @@ use std::num::NonZeroUsize;
 use std::path::Path;
 use std::time::Duration;
 
+use windlass_cluster::views::LabelQuery;
 use windlass_cluster::{Connection, HubInventory};
 use windlass_history::report::format;
 use windlass_runner::rollout::{
-    ClusterSelection, ClusterSource, HUB_WAVE, LAST_WAVE, LabelQuery, Labels, NamePattern,
-    SourceKind, WaveRule,
+    ClusterSelection, ClusterSource, HUB_WAVE, LAST_WAVE, Labels, NamePattern, SourceKind, WaveRule,
 };
 use windlass_runner::{Failure, PreparedRun};
 use windlass_workflows::EUS_UPDATE;

@@ -10,7 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use windlass_runner::rollout::LabelQuery;
+use windlass_cluster::views::LabelQuery;
 
 pub(super) const ACM: &str = "/apis/cluster.open-cluster-management.io/v1";
 pub(super) const HIVE: &str = "/apis/hive.openshift.io/v1";

@@ -1,10 +1,11 @@
 use std::time::Duration;
 
 use windlass_activities::windows::Calendar;
+use windlass_cluster::views::LabelQuery;
 use windlass_engine::{Effect, Timestamp};
 use windlass_history::run::fleet_schedule::WorkProfile;
 use windlass_runner::rollout::{
-    ClusterSelection, LabelQuery, Labels, NamePattern, WaveCandidate, WaveRule, assign_waves,
+    ClusterSelection, Labels, NamePattern, WaveCandidate, WaveRule, assign_waves,
 };
 use windlass_workflows::Plan;
 use windlass_workflows::plan::{PlacedStep, PlannedStep};

@@ -44,6 +44,7 @@ mod dynamic;
 mod error;
 pub mod exec;
 mod external;
+pub mod glob;
 pub mod hosts;
 pub mod http_client;
 pub mod http_get;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use windlass_cluster::glob;
 use windlass_cluster::views::LabelQuery;
 
 pub type Labels = BTreeMap<String, String>;
@@ -12,15 +13,7 @@ pub struct NamePattern(pub String);
 
 impl NamePattern {
     pub fn matches(&self, name: &str) -> bool {
-        let Some((first, others)) = self.0.split_once('*') else {
-            return self.0 == name;
-        };
-        let (middle, last) = others.rsplit_once('*').unwrap_or(("", others));
-        let rest = name.strip_prefix(first);
-        let rest = middle
-            .split('*')
-            .fold(rest, |rest, part| rest?.split_once(part).map(|(_, after)| after));
-        rest.is_some_and(|rest| rest.ends_with(last))
+        glob::matches(&self.0, name)
     }
 }
 

@@ -1,6 +1,7 @@
 //! `--workloads` and `--protect`.
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::glob;
 
 /// An absent field is left out of a run's input, so that plans without these options keep their
 /// digests.
@@ -55,45 +56,6 @@ impl WorkloadSettings {
     }
 
     pub(super) fn protects(&self, namespace: &str) -> bool {
-        self.blocks() && self.protect.iter().any(|it| fits_glob(it, namespace))
-    }
-}
-
-pub(super) fn fits_glob(glob: &str, name: &str) -> bool {
-    let mut parts = glob.split('*');
-    let Some(mut rest) = name.strip_prefix(parts.next().unwrap_or_default()) else {
-        return false;
-    };
-    let Some(last) = parts.next_back() else {
-        return rest.is_empty();
-    };
-    for part in parts {
-        match rest.split_once(part) {
-            Some((_, after)) => rest = after,
-            None => return false,
-        }
-    }
-    rest.ends_with(last)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_star_stands_for_any_characters() {
-        for (glob, name, expected) in [
-            ("shop", "shop", true),
-            ("shop", "shop-0", false),
-            ("shop-*", "shop-0", true),
-            ("shop-*", "workshop-0", false),
-            ("*-prod", "shop-prod", true),
-            ("*-prod", "shop-prod-2", false),
-            ("a*b*b", "ab", false),
-            ("a*b*b", "a-b-b", true),
-            ("*", "default", true),
-        ] {
-            assert_eq!(fits_glob(glob, name), expected, "{glob} {name}");
-        }
+        self.blocks() && self.protect.iter().any(|it| glob::matches(it, namespace))
     }
 }

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use windlass_cluster::glob;
 use windlass_cluster::views::WorkloadPod;
 use windlass_cluster::{Query, Snapshot};
 use windlass_common::card::minutes;
@@ -20,7 +21,6 @@ use super::pod::{PATIENCE, WorkloadName};
 use super::reader::Reader;
 use super::report::{WorseChanges, WorseWorkload};
 use super::rule::{Census, EarlierReads, OldRestarts, Tally, judge};
-use super::settings::fits_glob;
 
 /// So many workloads are named at most, which keeps each record far below the journal's limit.
 const MOST_WORKLOADS: usize = 500;
@@ -179,7 +179,7 @@ impl Tracker {
         let settings = &comparison.settings;
         for glob in settings.protect.iter().filter(|_| settings.blocks()) {
             let namespaces = tallies.values().map(|it| &it.name.namespace);
-            let mut matches = namespaces.filter(|it| fits_glob(glob, it)).peekable();
+            let mut matches = namespaces.filter(|it| glob::matches(glob, it)).peekable();
             if matches.peek().is_none() {
                 let text = format!("--protect {glob} matches no namespace that has a workload");
                 self.warnings.insert(format!("protect {glob}"), text);

@@ -1,6 +1,7 @@
 //! Which objects a Backup or a Restore selects.
 
 use serde_json::{Value, json};
+use wildmatch::WildMatchPattern;
 use windlass_sim_common::store::ResourceType;
 use windlass_sim_common::world::json::selects;
 
@@ -74,11 +75,9 @@ pub(super) fn extend(list: &mut Value, items: &[&str]) {
     *list = json!(all);
 }
 
+/// Only `*` is special. The wildcard for one character is set to a Unicode noncharacter.
 fn matches_glob(pattern: &str, name: &str) -> bool {
-    match pattern.split_once('*') {
-        Some((start, end)) => name.strip_prefix(start).is_some_and(|rest| rest.ends_with(end)),
-        None => pattern == name,
-    }
+    WildMatchPattern::<'*', { char::MAX }>::new(pattern).matches(name)
 }
 
 /// Whether a plural, singular or short name, with or without its group, means this resource.
@@ -89,4 +88,16 @@ fn names_resource(pattern: &str, r: &ResourceType) -> bool {
     let pattern = pattern.to_lowercase();
     let (name, group) = pattern.split_once('.').unwrap_or((&pattern, r.group));
     group == r.group && (name == r.plural || name == r.singular || r.short_names.contains(&name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_can_have_several_stars() {
+        let spec = json!({ "includedNamespaces": ["*-shop-*"] });
+        assert!(ItemFilter(&spec).namespace("clusters-shop-a"));
+        assert!(!ItemFilter(&spec).namespace("clusters-bank-a"));
+    }
 }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::Path;
 
 use http::uri::Authority;
+use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::outside::Outside;
 use windlass_engine::secrets::remember;
@@ -123,20 +124,7 @@ fn login_in_url(url: &str, vcenter: &VcenterName) -> [String; 2] {
     }
     let (_, login, _) = split_url(url);
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
-    [user, password].map(percent_decoded)
-}
-
-fn percent_decoded(text: &str) -> String {
-    let mut parts = text.split('%');
-    let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for part in parts {
-        let decode = |(code, rest)| Some((u8::from_str_radix(code, 16).ok()?, rest));
-        let decoded = part.split_at_checked(2).and_then(decode);
-        let (byte, rest) = decoded.unwrap_or((b'%', part));
-        bytes.push(byte);
-        bytes.extend(rest.as_bytes());
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+    [user, password].map(|text| percent_decode_str(text).decode_utf8_lossy().into_owned())
 }
 
 #[cfg(test)]
@@ -163,9 +151,9 @@ mod tests {
     /// Catches: the login of one vCenter goes to another.
     #[test]
     fn a_login_in_the_url_is_only_for_its_vcenter() {
-        let url = "https://ana@vsphere.local:a%2Fb+c%@one.example.com/sdk";
+        let url = "https://ana@vsphere.local:a%2Fb+c%+A%@one.example.com/sdk";
         let login = |name: &str| login_in_url(url, &name.to_owned().try_into().unwrap());
-        assert_eq!(login("one.example.com"), ["ana@vsphere.local", "a/b+c%"]);
+        assert_eq!(login("one.example.com"), ["ana@vsphere.local", "a/b+c%+A%"]);
         assert_eq!(login("two.example.com"), ["", ""]);
         assert_eq!(login("one.example.com:8443"), ["", ""]);
     }

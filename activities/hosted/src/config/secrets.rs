@@ -5,6 +5,7 @@ use std::io::Read as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use flate2::read::GzDecoder;
+use percent_encoding::percent_decode_str;
 use serde_json::Value;
 use windlass_engine::secrets::scrub;
 
@@ -47,7 +48,7 @@ pub(super) fn secret_part(value: &Value) -> Option<String> {
 fn embedded(source: &str) -> String {
     let parts = source.strip_prefix("data:").and_then(|it| it.split_once(','));
     let (kind, data) = parts.unwrap_or_default();
-    let mut bytes = unescaped(data);
+    let mut bytes: Vec<u8> = percent_decode_str(data).collect();
     if kind.ends_with("base64") {
         bytes.retain(|byte| !byte.is_ascii_whitespace());
         bytes = STANDARD.decode(&bytes).unwrap_or(bytes);
@@ -58,13 +59,12 @@ fn embedded(source: &str) -> String {
     String::from_utf8_lossy(if is_compressed { &plain } else { &bytes }).into_owned()
 }
 
-fn unescaped(text: &str) -> Vec<u8> {
-    let mut parts = text.split('%');
-    let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for part in parts {
-        let byte = part.get(..2).and_then(|it| u8::from_str_radix(it, 16).ok());
-        bytes.push(byte.unwrap_or(b'%'));
-        bytes.extend(part.bytes().skip(if byte.is_some() { 2 } else { 0 }));
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_two_hex_digits_after_a_percent_sign_are_decoded() {
+        assert_eq!(embedded("data:,a%20b%0A%+A%"), "a b\n%+A%");
     }
-    bytes
 }

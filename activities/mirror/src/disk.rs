@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Channel;
+use windlass_cluster::text::hex;
 use windlass_engine::ActivityError;
 use windlass_input::limits::{MIRROR_FILE, MIRROR_RELEASES};
 use windlass_input::{InputError, decode};
@@ -140,9 +141,7 @@ impl MirrorDisk {
                 }
             }
         };
-        let expected = digest.hex().as_bytes().chunks(2);
-        let expected = expected.map(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok());
-        hash().is_ok_and(|found| found.as_ref().iter().map(|byte| Some(*byte)).eq(expected))
+        hash().is_ok_and(|found| hex(&found) == digest.hex())
     }
 }
 

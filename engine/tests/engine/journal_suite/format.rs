@@ -1,23 +1,16 @@
 //! The bytes of format 1, as docs/dev/journal.md describes them. They never change; a new format
 //! gets a test of its own.
 
-use std::fmt::Write;
 use std::fs;
 
+use data_encoding::HEXLOWER;
 use windlass_engine::journal::{Journal, JournalReader};
 use windlass_engine::{CommandId, Event, Json, NewEvent, RunId, Timestamp};
 
 use crate::journal_suite::support::open;
 
 fn hex(bytes: &[u8]) -> String {
-    let mut text = String::new();
-    for line in bytes.chunks(16) {
-        for byte in line {
-            write!(text, "{byte:02x}").unwrap();
-        }
-        text.push('\n');
-    }
-    text
+    bytes.chunks(16).map(|line| HEXLOWER.encode(line) + "\n").collect()
 }
 
 fn events() -> [NewEvent; 2] {
@@ -45,10 +38,7 @@ fn frozen_bytes_are_read() {
     let dir = tempfile::tempdir().unwrap();
     fs::create_dir(dir.path().join("log")).unwrap();
     let text: String = [SEGMENT_HEADER, RECORDS].concat().split_whitespace().collect();
-    let bytes: Vec<u8> = (0..text.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap())
-        .collect();
+    let bytes = HEXLOWER.decode(text.as_bytes()).unwrap();
     fs::write(dir.path().join("log/00000001.seg"), bytes).unwrap();
     let records: Vec<_> =
         JournalReader::open(dir.path()).unwrap().records().map(Result::unwrap).collect();

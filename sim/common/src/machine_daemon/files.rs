@@ -1,8 +1,8 @@
 //! The files that clients leave on a host, and GNU's commands for them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 
+use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 
 use super::archive;
@@ -35,11 +35,8 @@ impl HostFiles {
                 self.read("du", path, |file| Output::success(format!("{}\t{path}\n", file.len())))
             }
             ["sha256sum", path] => self.read("sha256sum", path, |file| {
-                let mut line = String::new();
-                for byte in digest(&SHA256, file).as_ref() {
-                    write!(line, "{byte:02x}").expect("a string takes any text");
-                }
-                Output::success(format!("{line}  {path}\n"))
+                let sum = HEXLOWER.encode(digest(&SHA256, file).as_ref());
+                Output::success(format!("{sum}  {path}\n"))
             }),
             ["tar", "-tzf", path] => self.read("tar", path, |file| {
                 let refusal = |_| Output::failed(2, "gzip: stdin: not in gzip format\n");

@@ -1,10 +1,10 @@
 //! Images as registries store them: manifests, lists and blobs under their SHA-256.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::io::{self, Write as _};
 use std::sync::Arc;
 
+use data_encoding::HEXLOWER;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use ring::digest::{SHA256, digest};
@@ -51,10 +51,7 @@ pub struct StoredBlob {
 impl StoredBlob {
     pub fn new(media: &'static str, bytes: impl Into<Vec<u8>>) -> Arc<Self> {
         let bytes = bytes.into();
-        let mut name = "sha256:".to_owned();
-        for byte in digest(&SHA256, &bytes).as_ref() {
-            let _ = write!(name, "{byte:02x}");
-        }
+        let name = format!("sha256:{}", HEXLOWER.encode(digest(&SHA256, &bytes).as_ref()));
         Arc::new(Self { media, digest: name, bytes })
     }
 

@@ -1,5 +1,6 @@
 //! The objects of an OADP installation, and what Backups and Restores have in common.
 
+use data_encoding::HEXLOWER;
 use serde_json::{Value, json};
 use windlass_sim_common::clock::rfc3339;
 use windlass_sim_common::store::resources::{
@@ -121,8 +122,7 @@ pub(super) fn label_value(name: &str) -> String {
     }
     let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
     let start: String = name.chars().take(LABEL_LENGTH - 6).collect();
-    let hash = digest.as_ref();
-    format!("{start}{:02x}{:02x}{:02x}", hash[0], hash[1], hash[2])
+    start + &HEXLOWER.encode(&digest.as_ref()[..3])
 }
 
 /// The metadata of a DataUpload or DataDownload that belongs to a Backup or Restore.

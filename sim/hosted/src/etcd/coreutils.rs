@@ -1,8 +1,8 @@
 //! The file commands in an etcd image, with GNU's messages and exit codes.
 
-use std::fmt::Write as _;
 use std::{fs, io};
 
+use data_encoding::HEXLOWER;
 use windlass_sim_common::containers::Output;
 use windlass_sim_common::machine_daemon::frame;
 
@@ -103,11 +103,8 @@ pub(super) fn run(words: &[&str], input: &[u8], files: &ContainerFiles) -> Optio
 }
 
 fn sha256sum(path: &MountedPath) -> io::Result<Vec<u8>> {
-    let mut line = String::new();
-    for byte in frame::checksum(&fs::read(&path.local)?) {
-        write!(line, "{byte:02x}").map_err(io::Error::other)?;
-    }
-    Ok(format!("{line}  {}\n", path.shown).into())
+    let sum = HEXLOWER.encode(&frame::checksum(&fs::read(&path.local)?));
+    Ok(format!("{sum}  {}\n", path.shown).into())
 }
 
 fn operand<'a>(words: &[&'a str], name: &str) -> Option<&'a str> {

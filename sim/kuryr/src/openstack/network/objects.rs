@@ -1,6 +1,7 @@
 //! API representations of Neutron objects.
 
 use chrono::{DateTime, Utc};
+use data_encoding::HEXLOWER;
 use serde_json::{Value, json};
 
 use crate::openstack::state::seconds;
@@ -98,8 +99,8 @@ pub(crate) fn port(
     groups: &[&str],
 ) -> Value {
     let mac: Vec<String> = blake3::hash(common.id.as_bytes()).as_bytes()[..3]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
+        .chunks(1)
+        .map(|byte| HEXLOWER.encode(byte))
         .collect();
     with(
         common,

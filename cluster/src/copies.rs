@@ -7,6 +7,7 @@ use ring::digest::{Context, SHA256, digest};
 use tokio::fs;
 use tokio::io::AsyncWriteExt as _;
 use windlass_engine::ActivityError;
+use windlass_engine::journal::{FileKind, replace_file};
 
 use crate::client::Cluster;
 use crate::command::make_private;
@@ -56,12 +57,11 @@ pub async fn make_folder(files: &Path, folder: &str) -> Result<PathBuf, Activity
 
 /// Writes and syncs a file, then renames it into place.
 pub async fn write(path: &Path, content: &[u8]) -> Result<(), ActivityError> {
-    let part = path.with_extension("part");
-    let mut file = create(&part).await?;
-    let written = file.write_all(content).await;
-    written.map_err(|error| not_written(&part, &error))?;
-    sync(&mut file, &part).await?;
-    publish(&part, path).await
+    let (target, content) = (path.to_owned(), content.to_owned());
+    let written = tokio::task::spawn_blocking(move || {
+        replace_file(&target, FileKind::Private, |file| io::Write::write_all(file, &content))
+    });
+    written.await.map_err(io::Error::from).flatten().map_err(|error| not_written(path, &error))
 }
 
 /// Creates a file with mode 0600, or truncates one left by an earlier attempt.

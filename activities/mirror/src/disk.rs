@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::Channel;
 use windlass_cluster::text::hex;
 use windlass_engine::ActivityError;
+use windlass_engine::journal::{FileKind, replace_file};
 use windlass_input::limits::{MIRROR_FILE, MIRROR_RELEASES};
 use windlass_input::{InputError, decode};
 use windlass_openshift::registry::{Digest, Image};
@@ -110,19 +111,15 @@ impl MirrorDisk {
     pub(crate) fn seal(&self, index: &DiskIndex) -> Result<(), ActivityError> {
         let mut index = serde_json::json!(index);
         index["format"] = FORMAT.into();
-        let sync = |dir: &Path| {
-            let synced = File::open(dir).and_then(|dir| dir.sync_all());
-            match synced {
-                // Some file systems can't sync a directory.
-                Err(error) if error.kind() != io::ErrorKind::InvalidInput => {
-                    Err(unwritable(dir, &error))
-                }
-                Ok(()) | Err(_) => Ok(()),
-            }
-        };
-        sync(&self.0.join("blobs/sha256"))?;
-        self.write(INDEX, format!("{index:#}\n").as_bytes())?;
-        sync(&self.0)
+        // An earlier attempt might have ended between renaming a blob and syncing its directory.
+        let blobs = self.0.join("blobs/sha256");
+        if let Err(error) = File::open(&blobs).and_then(|dir| dir.sync_all())
+            // Some file systems can't sync a directory.
+            && error.kind() != io::ErrorKind::InvalidInput
+        {
+            return Err(unwritable(&blobs, &error));
+        }
+        self.write(INDEX, format!("{index:#}\n").as_bytes())
     }
 
     /// Whether the file's hash is its name. Blocks for as long as reading takes.
@@ -184,16 +181,7 @@ fn write_atomically(
     path: &Path,
     produce: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> Result<(), ActivityError> {
-    let partial = path.with_extension("part");
-    // A disk that comes back may have a link under this name.
-    remove(&partial)?;
-    let write = || {
-        let mut file = File::create_new(&partial)?;
-        produce(&mut file)?;
-        file.sync_all()?;
-        std::fs::rename(&partial, path)
-    };
-    write().map_err(|error| unwritable(path, &error))
+    replace_file(path, FileKind::Portable, produce).map_err(|error| unwritable(path, &error))
 }
 
 pub(crate) fn remove(path: &Path) -> Result<(), ActivityError> {

@@ -1,7 +1,7 @@
 //! The id by which clusters, replicas and other machines know a journal.
 
 use std::fmt;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
 use std::str::FromStr;
@@ -9,7 +9,8 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{JournalError, private};
+use super::JournalError;
+use super::replace::{FileKind, replace_file};
 
 /// Identifies a journal. Generated once; copies of the directory keep it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -66,24 +67,16 @@ impl JournalId {
         }
         let id = Self(Uuid::now_v7());
         let path = dir.join(FILE);
-        let draft = dir.join("journal.id.new");
-        // Write, then rename: an id known to a cluster must not change after a crash.
-        write_synced(&draft, &format!("{id}\n"))
-            .and_then(|()| fs::rename(&draft, &path))
-            .and_then(|()| File::open(dir)?.sync_all())
+        // An id that a cluster knows must not change after a crash.
+        replace_file(&path, FileKind::Private, |file| file.write_all(format!("{id}\n").as_bytes()))
             .map_err(|error| JournalError::io("writing", &path, error))?;
         Ok(id)
     }
 }
 
-fn write_synced(path: &Path, text: &str) -> io::Result<()> {
-    let mut file = private::create(path)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;

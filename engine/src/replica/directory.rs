@@ -1,7 +1,7 @@
 //! A replica in a directory: a network share, USB drive or other disk. All I/O runs off the event
 //! loop, because a share may hang.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder};
 use std::io::Write as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,9 @@ use serde::{Deserialize, Serialize};
 use super::{ReplicaContents, ReplicaError, ReplicaTarget};
 use crate::event::{NewEvent, Record};
 use crate::journal::private;
-use crate::journal::{FileSystem, JournalError, Log, Media, Scanner, WorkerLock};
+use crate::journal::{
+    FileKind, FileSystem, JournalError, Log, Media, Scanner, WorkerLock, replace_file_with,
+};
 use crate::time::Clock;
 
 /// As in a journal.
@@ -196,16 +198,13 @@ fn write_manifest(
         ReplicaError::trouble(format!("writing {}: {error}", path.display()))
     };
     let text = serde_json::to_vec(manifest).map_err(ReplicaError::trouble)?;
-    let new = dir.join("mirror.json.new");
-    let write = |mut file: File| file.write_all(&text).and_then(|()| file.sync_all());
-    private::options()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .open(&new)
-        .and_then(write)
-        .map_err(failed)?;
-    fs::rename(&new, &path).and_then(|()| media.sync_dir(dir)).map_err(failed)
+    replace_file_with(
+        &path,
+        FileKind::Private,
+        |file| file.write_all(&text),
+        |dir| media.sync_dir(dir),
+    )
+    .map_err(failed)
 }
 
 pub(super) fn read_manifest(path: &Path) -> Option<DirectoryManifest> {

@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::journal::private;
+use windlass_engine::journal::{FileKind, replace_file};
 
 pub(crate) struct MachineMemory {
     pub(crate) file: Option<PathBuf>,
@@ -55,10 +55,8 @@ impl MachineMemory {
         let Some(file) = &self.file else { return };
         let seen = SeenJournal::read(file).into_iter();
         let seen = seen.fold(self.seen.clone(), SeenJournal::merged);
-        let draft = file.with_extension(format!("{}.new", std::process::id()));
-        let saved = private::create(&draft)
-            .and_then(|mut new| new.write_all(&serde_json::to_vec(&seen)?))
-            .and_then(|()| std::fs::rename(&draft, file));
+        let saved =
+            replace_file(file, FileKind::Cache, |new| new.write_all(&serde_json::to_vec(&seen)?));
         if let Err(error) = saved {
             tracing::warn!("{} can't be written: {error}", file.display());
         }

@@ -7,6 +7,5 @@ mod store;
 #[cfg(test)]
 mod tests;
 
-pub use directory::replace_file;
 pub use document::{Document, Found, Revision};
 pub use store::Documents;

@@ -2,18 +2,18 @@
 
 use std::fs::File;
 use std::io;
+use std::io::Write as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use ring::rand::{SecureRandom as _, SystemRandom};
 use secrecy::{ExposeSecret as _, SecretString};
 use windlass_cluster::shell::quote;
-use windlass_engine::journal::private;
+use windlass_engine::journal::{FileKind, private, replace_file};
 use windlass_engine::secrets::remember;
 use windlass_input::limits::LOGIN;
 use windlass_input::{decode, refuse_fence};
 use windlass_runner::approval::fingerprint;
-use windlass_runner::documents::replace_file;
 use windlass_runner::{Failure, FailureClass};
 
 /// The default token file, in the journal directory.
@@ -77,8 +77,10 @@ impl AccessTokens {
         let Some(token) = self.shared.as_ref().filter(|_| !self.is_saved) else {
             return Ok(());
         };
-        replace_file(&self.path, &format!("{}\n", token.expose_secret()))
-            .map_err(|error| Failure::io("writing the token to", &self.path, &error))
+        replace_file(&self.path, FileKind::Private, |file| {
+            writeln!(file, "{}", token.expose_secret())
+        })
+        .map_err(|error| Failure::io("writing the token to", &self.path, &error))
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -36,16 +36,13 @@ impl Sending {
     }
 }
 
-/// Looks up a program on this process's PATH.
+/// Looks up an executable file on this process's PATH. Relative directories are skipped.
 pub fn find(program: &str) -> Option<PathBuf> {
     find_in(program, &std::env::var_os("PATH")?)
 }
 
 fn find_in(program: &str, path: &OsStr) -> Option<PathBuf> {
-    std::env::split_paths(path)
-        .filter(|folder| folder.is_absolute())
-        .map(|folder| folder.join(program))
-        .find(|file| file.is_file())
+    which::which_in_global(program, Some(path)).ok()?.find(|file| file.is_absolute())
 }
 
 /// Runs a program to completion. A failure has an unknown outcome: part of the work may be done.
@@ -192,6 +189,15 @@ mod tests {
         assert_eq!(find_in("oc", folder.path().as_os_str()), Some(file));
         assert_eq!(find_in("ccoctl", folder.path().as_os_str()), None);
         assert_eq!(find_in("oc", OsStr::new("relative:")), None);
+    }
+
+    #[test]
+    fn a_file_that_is_not_executable_does_not_hide_a_program() {
+        let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        std::fs::write(first.path().join("oc"), "notes").unwrap();
+        let program = script(second.path(), "oc", "exit 0");
+        let path = std::env::join_paths([first.path(), second.path()]).unwrap();
+        assert_eq!(find_in("oc", &path), Some(program));
     }
 
     #[tokio::test(start_paused = true)]

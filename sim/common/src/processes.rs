@@ -10,14 +10,12 @@ use std::time::{Duration, Instant};
 use crate::containers::Output;
 
 /// Searched after `PATH`, which lacks server binaries for ordinary users.
-const MORE_PLACES: [&str; 2] = ["/usr/sbin", "/usr/local/sbin"];
+const MORE_PLACES: &str = "/usr/sbin:/usr/local/sbin";
 /// Poll interval for process exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 pub fn find(name: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let places = std::env::split_paths(&path).chain(MORE_PLACES.iter().map(PathBuf::from));
-    places.map(|place| place.join(name)).find(|file| file.is_file())
+    which::which(name).or_else(|_| which::which_in(name, Some(MORE_PLACES), "/")).ok()
 }
 
 /// Why this system can't run real servers, whatever is installed; `None` on Linux.

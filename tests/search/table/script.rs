@@ -24,8 +24,7 @@ const RUN: &str = r#"exec 2>&1 8<&0 9>&1
 
 /// False, with a message, if a runbook's programs are not installed and not required.
 pub(super) fn has_programs() -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let is_missing = |name: &&str| !std::env::split_paths(&path).any(|dir| dir.join(name).exists());
+    let is_missing = |name: &&str| which::which(name).is_err();
     let Some(name) = ["bash", "jq", "oc"].into_iter().find(is_missing) else {
         return true;
     };

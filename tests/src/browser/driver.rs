@@ -140,7 +140,5 @@ fn capabilities(chromium: &Path, profile: &Path) -> Value {
 }
 
 fn on_path(program: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    let mut candidates = std::env::split_paths(&path).map(|dir| dir.join(program));
-    candidates.find(|candidate| candidate.is_file())
+    which::which(program).ok()
 }

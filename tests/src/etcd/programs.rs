@@ -5,14 +5,13 @@ use std::process::Command;
 
 /// The absolute path of a program: from `WINDLASS_ETCD_DIR`, `PATH`, or where `ip` usually is.
 pub(crate) fn program(name: &str) -> PathBuf {
-    let chosen = std::env::var_os("WINDLASS_ETCD_DIR").map(PathBuf::from);
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let dirs = chosen.into_iter().chain(std::env::split_paths(&path));
-    let mut files = dirs.chain(["/usr/sbin".into()]).map(|dir| dir.join(name));
-    match files.find(|file| file.is_file()) {
-        Some(file) => std::path::absolute(file).expect("there is a working directory"),
-        None => name.into(),
-    }
+    which::which_in(name, std::env::var_os("WINDLASS_ETCD_DIR"), ".")
+        .or_else(|_| which::which(name))
+        .or_else(|_| which::which_in(name, Some("/usr/sbin"), "/"))
+        .map_or_else(
+            |_| name.into(),
+            |file| std::path::absolute(file).expect("there is a working directory"),
+        )
 }
 
 /// Its stdout, or its stderr if it fails.

@@ -80,8 +80,7 @@ pub struct ControlPlane {
 impl ControlPlane {
     /// False, with a message, if its programs are not installed and not required.
     pub fn is_installed() -> Result<bool> {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let is_missing = |name: &&str| !std::env::split_paths(&path).any(|d| d.join(name).exists());
+        let is_missing = |name: &&str| which::which(name).is_err();
         if let Some(name) = PROGRAMS.into_iter().chain(["etcd"]).find(is_missing) {
             let is_required = std::env::var_os("WINDLASS_REAL_API").is_some();
             ensure!(!is_required, "{name} is not on the PATH");

@@ -20,9 +20,8 @@ const LOG: &str = "runbook.log";
 
 /// False, with a message, if a runbook's programs are not installed and not required.
 pub fn has_programs() -> Result<bool> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
     for name in ["bash", "jq", "oc"] {
-        if !std::env::split_paths(&path).any(|dir| dir.join(name).exists()) {
+        if which::which(name).is_err() {
             let is_required = std::env::var_os("WINDLASS_REAL_MIRROR").is_some();
             ensure!(!is_required, "{name} is not on the PATH");
             eprintln!("skipped: {name} is not on the PATH");

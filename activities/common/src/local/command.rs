@@ -1,7 +1,5 @@
 //! Runs a user's command, without a shell.
 
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
 use std::process::ExitStatus;
 use std::time::Duration;
 
@@ -56,14 +54,5 @@ pub fn check_program(program: &str) -> Result<(), String> {
 
 /// Whether a program can be run, by path or from `$PATH`.
 pub fn is_there(program: &str) -> bool {
-    let can_run = |path: &Path| {
-        path.metadata()
-            .is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0)
-    };
-    if program.contains('/') {
-        return can_run(Path::new(program));
-    }
-    std::env::var_os("PATH").is_some_and(|path| {
-        std::env::split_paths(&path).any(|folder| can_run(&folder.join(program)))
-    })
+    which::which(program).is_ok()
 }

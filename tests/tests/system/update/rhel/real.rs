@@ -28,8 +28,7 @@ const STAND_IN: &str = "
 ";
 
 fn has_ansible() -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let is_there = std::env::split_paths(&path).any(|it| it.join("ansible-playbook").is_file());
+    let is_there = which::which("ansible-playbook").is_ok();
     let is_required = std::env::var("WINDLASS_REAL_ANSIBLE").is_ok_and(|it| it == "1");
     assert!(is_there || !is_required, "ansible-playbook is missing");
     if !is_there {

@@ -77,6 +77,7 @@ pub mod views;
 mod watches;
 mod wire;
 mod x509;
+pub mod xdg;
 
 pub use api::{FIELD_MANAGER, Patch, Query};
 pub use client::Cluster;

@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::fmt;
 use std::path::PathBuf;
 
+use windlass_cluster::xdg::state_home;
 use windlass_etcd::{EtcdAddress, EtcdOptions};
 
 use crate::failure::Failure;
@@ -79,10 +80,4 @@ fn local_dir(address: &EtcdAddress) -> Option<PathBuf> {
     let name = address.prefix().trim_start_matches('/').replace('%', "%25");
     let name = name.replace('/', "%2F").replace('.', "%2E");
     state_home().map(|state| state.join("windlass-etcd").join(name))
-}
-
-fn state_home() -> Option<PathBuf> {
-    let absolute =
-        |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    absolute("XDG_STATE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".local/state")))
 }

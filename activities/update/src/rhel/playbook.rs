@@ -9,7 +9,7 @@ use serde_json::json;
 use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::outside::{Program, ProgramEnd, RunningProgram};
 use windlass_cluster::views::Node;
-use windlass_cluster::{Cluster, NodeName, Patch};
+use windlass_cluster::{Cluster, NodeName, Patch, xdg};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
@@ -277,9 +277,9 @@ fn failed_task(output: &str) -> Option<&str> {
 
 /// One for each node, whatever the run: its lock keeps two playbooks apart.
 fn log_of(cluster: &Cluster, node: &NodeName) -> PathBuf {
-    let variable = |name| cluster.outside().variable(name).map(PathBuf::from);
-    let state = variable("XDG_STATE_HOME").filter(|path| path.is_absolute());
-    let state = state.unwrap_or_else(|| variable("HOME").unwrap_or_default().join(".local/state"));
+    // The messages of a simulated cluster must not depend on this machine.
+    let state = xdg::state_home().filter(|_| !cluster.outside().is_simulated());
+    let state = state.unwrap_or_else(|| ".local/state".into());
     let name = format!("{}-{node}.log", cluster.id()).replace('/', "-");
     state.join("windlass-playbooks").join(name)
 }

@@ -11,7 +11,7 @@ use kube::{Api, Client};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::timeout;
-use windlass_engine::Timestamp;
+use windlass_engine::{RetryPolicy, Timestamp};
 
 use crate::connect::error::{LoginError, root_cause};
 use crate::connect::refusal::NOT_READY;
@@ -31,8 +31,9 @@ const SAFETY_CHECK: Duration = Duration::from_secs(60);
 /// How long a watch may lag behind a read before it is restarted.
 const LAG_LIMIT: Duration = Duration::from_secs(5);
 
-/// Initial and maximum retry interval for an unreachable server; doubles each time.
-const RETURN_CHECK: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(15));
+/// The delays between attempts to reach an unreachable server.
+const RETURN_CHECK: RetryPolicy =
+    RetryPolicy::doubling(Duration::from_secs(2), Duration::from_secs(15));
 
 /// How long the watches outlast their last subscriber. The next step usually needs them too.
 const LINGER: Duration = Duration::from_mins(5);
@@ -438,11 +439,12 @@ async fn guard(
                 continue;
             }
         }
-        let mut pause = RETURN_CHECK.0;
-        while has_trouble(&board.borrow()) {
+        let mut pauses = RETURN_CHECK.delays();
+        while has_trouble(&board.borrow())
+            && let Some(pause) = pauses.next()
+        {
             tokio::time::sleep(pause).await;
             reconnect(&transport, &id, &board).await;
-            pause = (pause * 2).min(RETURN_CHECK.1);
         }
     }
 }

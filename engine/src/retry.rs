@@ -52,22 +52,29 @@ impl RetryPolicy {
     pub const NEVER: Self =
         Self { initial: Duration::ZERO, factor: 1.0, longest: Duration::ZERO, attempts: 1 };
 
+    /// Delays that double from `initial` up to `longest`, with no practical limit on attempts.
+    pub const fn doubling(initial: Duration, longest: Duration) -> Self {
+        Self { initial, factor: 2.0, longest, attempts: u32::MAX }
+    }
+
     /// The delay before the attempt after `attempt` failed `failures` times in a row; `None` when
     /// it is time to park.
     pub fn delay(&self, attempt: Attempt, failures: u32) -> Option<Duration> {
         if failures >= self.attempts {
             return None;
         }
-        let base = self.schedule(failures);
+        let base = self.delay_after(failures);
         Some(base + base.mul_f64(JITTER * unit_interval(attempt)))
     }
 
     /// The delays between all attempts, without jitter, for a caller outside a workflow.
     pub fn delays(self) -> impl Iterator<Item = Duration> {
-        (1..self.attempts).map(move |failures| self.schedule(failures))
+        (1..self.attempts).map(move |failures| self.delay_after(failures))
     }
 
-    fn schedule(&self, failures: u32) -> Duration {
+    /// The delay after this many failures in a row, without jitter and whatever the attempt limit.
+    /// The first failure is number 1.
+    pub fn delay_after(&self, failures: u32) -> Duration {
         let mut calculator = ExponentialBackoff::<StoppedClock> {
             current_interval: self.initial,
             initial_interval: self.initial,
@@ -78,11 +85,11 @@ impl RetryPolicy {
             clock: StoppedClock::default(),
             ..Default::default()
         };
-        let mut delay = self.initial;
-        for _ in 0..failures.clamp(1, MAX_RAMP) {
-            delay = calculator.next_backoff().unwrap_or(self.longest);
+        // The value that `next_backoff` returns can be off by a random nanosecond.
+        for _ in 1..failures.min(MAX_RAMP) {
+            calculator.next_backoff();
         }
-        delay.min(self.longest)
+        calculator.current_interval.min(self.longest)
     }
 }
 
@@ -147,6 +154,13 @@ mod tests {
             );
         }
         assert_eq!(&whole[7..], [None, None]);
+    }
+
+    #[test]
+    fn delays_without_jitter_are_exact() {
+        let policy = RetryPolicy::doubling(Duration::from_secs(15), Duration::from_mins(15));
+        let delays = [0, 1, 2, 3, 6, 7, 8, u32::MAX].map(|failures| policy.delay_after(failures));
+        assert_eq!(delays, [15, 15, 30, 60, 480, 900, 900, 900].map(Duration::from_secs));
     }
 
     #[test]

@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use windlass_cluster::Cluster;
-use windlass_engine::{ActivityContext, ActivityError, FailureKind, Timestamp};
+use windlass_engine::{ActivityContext, ActivityError, FailureKind, RetryPolicy, Timestamp};
 
 use crate::condition::{READING, Reason, Verdict};
 use crate::wait::reporter::Reporter;
 use crate::wait::{OUTAGE_BUDGET, stale_after};
 
-const FIRST_PAUSE: Duration = Duration::from_secs(2);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+const BACKOFF: RetryPolicy = RetryPolicy::doubling(Duration::from_secs(2), LONGEST_PAUSE);
 
 type Observation<'a> = BoxFuture<'a, Result<Verdict, ActivityError>>;
 
@@ -109,7 +109,7 @@ pub fn until_met<'a>(
 ) -> BoxFuture<'a, Result<String, ActivityError>> {
     Box::pin(async move {
         let mut reporter = Reporter::new(cx);
-        let mut pause = FIRST_PAUSE;
+        let mut pauses = BACKOFF.delays();
         let mut taken = 0;
         let mut failing_since = None;
         let mut looked_at = cx.now();
@@ -147,13 +147,13 @@ pub fn until_met<'a>(
                     if taken >= samples {
                         return Ok(reporter.with_troubles(evidence));
                     }
-                    pause = LONGEST_PAUSE;
+                    // Samples are always the longest pause apart.
+                    pauses = RetryPolicy { initial: LONGEST_PAUSE, ..BACKOFF }.delays();
                     reporter.report_progress(format!("{evidence}; sample {taken} of {samples}"));
                 }
             }
-            cx.sleep(pause).await;
+            cx.sleep(pauses.next().unwrap_or(LONGEST_PAUSE)).await;
             reporter.beat();
-            pause = (pause * 2).min(LONGEST_PAUSE);
         }
     })
 }

@@ -13,13 +13,14 @@ use super::{ReplicaContents, ReplicaError, ReplicaState, ReplicaTarget, ReplicaW
 use crate::event::Record;
 use crate::ids::RunId;
 use crate::journal::{Durable, JournalError, LogTail};
+use crate::retry::RetryPolicy;
 use crate::time::Clock;
-
-/// The initial backoff after an error.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
 /// A recovered replica is noticed within a minute.
 const MAX_PAUSE: Duration = Duration::from_secs(60);
+
+/// The delays after errors in a row.
+const BACKOFF: RetryPolicy = RetryPolicy::doubling(Duration::from_secs(1), MAX_PAUSE);
 
 /// A target silent for this long is reported as failing. The call is still awaited, to avoid
 /// duplicate writes.
@@ -111,8 +112,8 @@ impl Follower {
                 }
                 return;
             }
-            let pause = FIRST_PAUSE.saturating_mul(1 << self.failures.min(6)).min(MAX_PAUSE);
             self.failures += 1;
+            let pause = BACKOFF.delay_after(self.failures);
             self.clock.sleep(pause.mul_f64(self.clock.speed())).await;
         }
     }

@@ -13,6 +13,7 @@ use crate::event::Event;
 use crate::ids::{CommandId, RunId};
 use crate::permit::{PendingWrite, Permission, Permit};
 use crate::replay::ReplayMachine;
+use crate::retry::RetryPolicy;
 use crate::state::Phase;
 use crate::time::Clock;
 use crate::worker::deadlines::Due;
@@ -21,9 +22,9 @@ use crate::worker::keep::{Keeper, require_kept};
 use crate::worker::mailbox::MailboxSender;
 use crate::worker::{Message, Worker, WorkerError};
 
-/// The wait after a postponed attempt doubles with each attempt, between these.
-const SHORTEST_POSTPONEMENT: Duration = Duration::from_secs(15);
-const LONGEST_POSTPONEMENT: Duration = Duration::from_mins(15);
+/// The wait after a postponed attempt.
+const POSTPONEMENT: RetryPolicy =
+    RetryPolicy::doubling(Duration::from_secs(15), Duration::from_mins(15));
 
 impl Worker {
     /// Decides on the run's newest state whether an attempt may begin. `outside` is what the permits
@@ -142,9 +143,7 @@ impl Worker {
     /// Schedules the next attempt after one that was postponed.
     pub(super) fn postpone(&mut self, attempt: Attempt, error: ActivityError) {
         let Attempt { run, command, number } = attempt;
-        let factor = 2_u32.saturating_pow(number.saturating_sub(1));
-        let delay = SHORTEST_POSTPONEMENT.saturating_mul(factor);
-        let due_at = self.now.plus(delay.min(LONGEST_POSTPONEMENT));
+        let due_at = self.now.plus(POSTPONEMENT.delay_after(number));
         let event = Event::ActivityRetryScheduled { command, attempt: number, error, due_at };
         self.record(run, event);
         self.deadlines.insert(due_at, run, command, Due::Retry);

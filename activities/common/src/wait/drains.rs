@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use windlass_cluster::views::{Budget, Pod};
 use windlass_cluster::{CallError, Cluster, NodeName, Query, Snapshot};
-use windlass_engine::Timestamp;
+use windlass_engine::{RetryPolicy, Timestamp};
 
 use super::motion::{drain_moves, inspect_drain};
 use crate::condition::recorded::SubjectKind;
@@ -17,8 +17,8 @@ use crate::drain::find_awaited;
 
 /// Delay before the first inspection: most pods terminate within 30 seconds.
 const FIRST_POLL: Duration = Duration::from_secs(30);
-/// Maximum interval between inspections.
-const LONGEST_PAUSE: Duration = Duration::from_mins(5);
+/// The intervals between inspections.
+const BACKOFF: RetryPolicy = RetryPolicy::doubling(FIRST_POLL, Duration::from_mins(5));
 /// Maximum nodes per batch; each takes a handful of calls.
 const CONCURRENT_READS: usize = 3;
 /// With more namespaces than this, PDBs are listed cluster-wide.
@@ -33,7 +33,7 @@ pub(super) struct DrainTracker {
 struct DrainObservation {
     since: Timestamp,
     next: Timestamp,
-    pause: Duration,
+    inspections: u32,
     found: Vec<Reason>,
     held: Option<BlockedEvictions>,
     blockers: Vec<String>,
@@ -45,7 +45,7 @@ impl DrainObservation {
         Self {
             since,
             next: since.plus(FIRST_POLL).max(now),
-            pause: FIRST_POLL,
+            inspections: 0,
             found: Vec::new(),
             held: None,
             blockers: Vec::new(),
@@ -56,11 +56,11 @@ impl DrainObservation {
     /// Records findings. The next check is after twice the interval, or when a pod would count as
     /// stuck.
     fn note(&mut self, found: Evictions, now: Timestamp) {
-        self.next = now.plus(self.pause);
+        self.inspections += 1;
+        self.next = now.plus(BACKOFF.delay_after(self.inspections));
         if let Some(again) = found.look_again_at {
             self.next = self.next.min(again);
         }
-        self.pause = (self.pause * 2).min(LONGEST_PAUSE);
         (self.found, self.held) = (found.reasons, found.held);
         self.blockers = found.blockers;
         // The drain's controller takes some minutes to notice that the last pod is gone.
@@ -257,7 +257,7 @@ mod tests {
         assert_eq!(DrainObservation::new(at(-20), at(0)).next, at(0));
         // Check again as soon as a pod would count as stuck.
         let mut late =
-            DrainObservation { pause: LONGEST_PAUSE, ..DrainObservation::new(at(-20), at(0)) };
+            DrainObservation { inspections: 10, ..DrainObservation::new(at(-20), at(0)) };
         late.note(Evictions { look_again_at: Some(at(2)), ..Evictions::default() }, at(0));
         assert_eq!(late.next, at(2));
     }

@@ -18,6 +18,7 @@ use crate::error::CallFailure;
 use crate::http_client::Endpoint;
 use crate::openstack::{CloudAccess, clouds};
 use crate::plain_http::PlainHttp;
+use crate::shell;
 use crate::transport::ApiTransport;
 
 /// Never prompt, and detect dead hosts.
@@ -110,15 +111,10 @@ impl SshCommand<'_> {
         let address = self.address.to_string();
         // The commands need root, and `sudo` must not prompt.
         let sudo: &[&str] = if self.user == "root" { &[] } else { &["sudo", "-n", "--"] };
-        let remote: Vec<String> = sudo.iter().chain(self.words).map(|word| quoted(word)).collect();
+        let remote = shell::join(sudo.iter().chain(self.words));
         let own = OPTIONS.into_iter().chain(NO_FORWARDING).chain(["-l", self.user, "--", &address]);
-        own.map(str::to_owned).chain([remote.join(" ")]).collect()
+        own.map(str::to_owned).chain([remote]).collect()
     }
-}
-
-/// Quotes a word for the remote shell.
-fn quoted(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 pub(super) struct DirectHttp;

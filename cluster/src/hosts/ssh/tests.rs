@@ -60,11 +60,11 @@ async fn arguments_reach_the_host_verbatim() {
         ("a b/it's/$(id)/*/", 0)
     );
     let core = SshCommand { limits: CommandLimits::QUICK, address, user: "core", words: &["ls"] };
-    assert_eq!(core.arguments().last().map(String::as_str), Some("'sudo' '-n' '--' 'ls'"));
+    assert_eq!(core.arguments().last().map(String::as_str), Some("sudo -n -- ls"));
     let log = std::fs::read_to_string(folder.path().join("log")).unwrap();
     assert!(log.starts_with("-o|BatchMode=yes|-o|ConnectTimeout=10|"), "{log}");
     assert!(
-        log.contains("|-a|-x|-o|ClearAllForwardings=yes|-l|root|--|172.18.0.5|'printf'"),
+        log.contains("|-a|-x|-o|ClearAllForwardings=yes|-l|root|--|172.18.0.5|printf %s/ 'a b' "),
         "{log}"
     );
 }

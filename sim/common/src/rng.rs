@@ -2,42 +2,36 @@
 
 use std::ops::Range;
 
-/// xoshiro256++, seeded through splitmix64 (both public domain, Blackman and Vigna).
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{Rng as _, SeedableRng as _};
+
+/// Tests, snapshots and the manual's screens depend on each seed's exact numbers. So this type
+/// derives ranges and distributions itself: those of rand can change between its releases.
 #[derive(Clone, Debug)]
-pub struct Rng {
-    state: [u64; 4],
-}
+pub struct Rng(Xoshiro256PlusPlus);
 
 impl Rng {
     /// A generator that depends on `seed` alone.
     pub fn new(seed: u64) -> Self {
-        let mut mix = seed;
-        Self { state: std::array::from_fn(|_| splitmix64(&mut mix)) }
+        Self(Xoshiro256PlusPlus::seed_from_u64(seed))
     }
 
     /// Forks a generator for one purpose. It neither affects this one nor depends on draws for
     /// other purposes.
     #[must_use]
     pub fn fork(&self, label: &str) -> Self {
-        let mut seed = self.state[0];
+        // rand exposes the generator's state only through serde.
+        let state = serde_json::json!(self.0);
+        let mut seed = state["s"][0].as_u64().expect("the state is a list of numbers");
         for byte in label.bytes() {
-            seed = splitmix64(&mut seed) ^ u64::from(byte);
+            seed = mix(seed) ^ u64::from(byte);
         }
         Self::new(seed)
     }
 
     /// The next 64 random bits.
     pub fn next_u64(&mut self) -> u64 {
-        let s = &mut self.state;
-        let out = s[0].wrapping_add(s[3]).rotate_left(23).wrapping_add(s[0]);
-        let t = s[1] << 17;
-        s[2] ^= s[0];
-        s[3] ^= s[1];
-        s[1] ^= s[2];
-        s[0] ^= s[3];
-        s[2] ^= t;
-        s[3] = s[3].rotate_left(45);
-        out
+        self.0.next_u64()
     }
 
     /// A number in `range`; its start when the range is empty.
@@ -86,9 +80,9 @@ impl Rng {
     }
 }
 
-fn splitmix64(state: &mut u64) -> u64 {
-    *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let mut z = *state;
+/// Mixes a label into a seed with one step of splitmix64 (public domain, Sebastiano Vigna).
+fn mix(seed: u64) -> u64 {
+    let mut z = seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     z ^ (z >> 31)
@@ -110,6 +104,15 @@ mod tests {
         };
         assert_eq!(draw(7), draw(7));
         assert_ne!(draw(7), draw(8));
+    }
+
+    #[test]
+    fn a_seed_keeps_its_numbers_across_releases() {
+        let mut rng = Rng::new(7);
+        assert_eq!(rng.fork("world").next_u64(), 0xaf00_f527_9bdc_a4dd);
+        assert_eq!(rng.next_u64(), 0x0e2c_1a00_2aae_913d);
+        assert_eq!(rng.next_u64(), 0x2c0f_c8dd_fa4e_9e14);
+        assert_eq!(rng.fork("world").next_u64(), 0x9312_8cdb_b041_f4c9);
     }
 
     #[test]

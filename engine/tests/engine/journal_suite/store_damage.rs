@@ -11,23 +11,11 @@ use crate::journal_suite::store::{EVENTS, assert_history_survives, origin};
 use crate::journal_suite::support::{
     assert_history, copy, files, flip, run, small_segments, try_open,
 };
+use crate::power::seeds::Rng;
 use crate::support::seeds::seeds;
 
 /// How many cases are drawn in every test run.
 const CASES: u64 = 40;
-
-/// Splitmix64: the same numbers for the same seed.
-struct Rng(u64);
-
-impl Rng {
-    fn below(&mut self, limit: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        usize::try_from((mixed ^ (mixed >> 31)) % limit.max(1) as u64).unwrap()
-    }
-}
 
 /// Corrupts a file at random and returns a description.
 fn corrupt(file: &Path, rng: &mut Rng) -> String {
@@ -77,7 +65,7 @@ fn whatever_is_done_to_its_files_the_history_is_the_same() {
     let names: Vec<PathBuf> = files(&origin.path().join("store"));
     let mut reported = 0;
     for seed in seeds(CASES) {
-        let rng = &mut Rng(seed);
+        let rng = &mut Rng::of(seed);
         copy(origin.path(), dir.path());
         let mut done = format!("seed {seed}");
         for _ in 0..=rng.below(2) {

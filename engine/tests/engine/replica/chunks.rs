@@ -3,7 +3,8 @@
 use windlass_engine::replica::{Chunk, Growth, events, grow};
 use windlass_engine::{Event, NewEvent, Record};
 
-use crate::replica::harness::{Rng, event, run};
+use crate::power::seeds::Rng;
+use crate::replica::harness::{event, run};
 use crate::support::seeds::seeds;
 
 /// Small, to produce many chunks.
@@ -44,17 +45,17 @@ fn put(chunks: &mut Vec<Chunk>, records: &[Record]) {
 #[test]
 fn records_round_trip_in_order_within_the_chunk_limit() {
     for seed in seeds(50) {
-        let mut rng = Rng::new(seed);
+        let mut rng = Rng::of(seed);
         let mut chunks = Vec::new();
         let mut all = vec![record(event(1, 1))];
         put(&mut chunks, &all);
         while all.len() < 40 {
-            let count = 1 + rng.below(5);
+            let count = 1 + rng.next() % 5;
             let first = all.len() as u64 + 1;
             let records: Vec<Record> = (first..first + count)
                 .map(|seq| {
                     let sizes = [10, 150, LIMIT - 100, LIMIT, 3 * LIMIT];
-                    note(seq, sizes[usize::try_from(rng.below(5)).unwrap()])
+                    note(seq, sizes[rng.below(5)])
                 })
                 .collect();
             let before = chunks.len();

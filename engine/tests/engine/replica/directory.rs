@@ -14,7 +14,8 @@ use windlass_engine::replica::{
     Directory, ReplicaCopy, ReplicaError, ReplicaTarget as _, adoptable, read_directory,
 };
 
-use crate::replica::harness::{ReplicaHarness, Rng, by_run, event, run, until, until_held};
+use crate::power::seeds::Rng;
+use crate::replica::harness::{ReplicaHarness, by_run, event, run, until, until_held};
 use crate::support::seeds::seeds;
 
 /// A file system that models power cuts and injects sync failures.
@@ -117,12 +118,12 @@ async fn acknowledged_records_survive_a_power_cut() {
     for seed in seeds(6) {
         let mut harness = ReplicaHarness::new();
         let disk = Disk::default();
-        let mut rng = Rng::new(seed);
+        let mut rng = Rng::of(seed);
         let mut seqs = [0_u64; 3];
         for _ in 0..5 {
             let (watch, following) = harness.follow(directory(&harness, &disk));
             for _ in 0..rng.below(6) {
-                let number = usize::try_from(rng.below(3)).unwrap();
+                let number = rng.below(3);
                 seqs[number] += 1;
                 harness.append(&[event(u8::try_from(number).unwrap(), seqs[number])]);
                 if rng.below(4) == 0 {

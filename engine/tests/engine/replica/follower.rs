@@ -5,8 +5,9 @@ use std::time::Duration;
 use windlass_engine::replica::{Follower, ReplicaState, Selection};
 use windlass_engine::{Event, NewEvent};
 
+use crate::power::seeds::Rng;
 use crate::replica::harness::{
-    Fault, MemoryReplica, ReplicaHarness, Rng, by_run, ends, event, run, until, until_held,
+    Fault, MemoryReplica, ReplicaHarness, by_run, ends, event, run, until, until_held,
 };
 use crate::support::seeds::seeds;
 
@@ -42,7 +43,7 @@ async fn faults_cause_no_duplicates_loss_or_early_acknowledgement() {
 async fn storm(seed: u64) {
     let mut harness = ReplicaHarness::new();
     let replica = MemoryReplica::default();
-    let mut rng = Rng::new(seed);
+    let mut rng = Rng::of(seed);
     let mut seqs = [0_u64; 4];
     let mut known = ReplicaState::default();
     let mut following: Option<tokio::task::JoinHandle<()>> = None;
@@ -57,15 +58,13 @@ async fn storm(seed: u64) {
                 }
                 harness.open();
             }
-            1 | 2 => replica
-                .plan(&[[Fault::Before, Fault::After, Fault::Half]
-                    [usize::try_from(rng.below(3)).unwrap()]]),
-            3 => tokio::time::sleep(Duration::from_secs(rng.below(90))).await,
+            1 | 2 => replica.plan(&[[Fault::Before, Fault::After, Fault::Half][rng.below(3)]]),
+            3 => tokio::time::sleep(Duration::from_secs(rng.next() % 90)).await,
             _ => {
                 let count = 1 + rng.below(4);
                 let events: Vec<NewEvent> = (0..count)
                     .map(|_| {
-                        let number = usize::try_from(rng.below(4)).unwrap();
+                        let number = rng.below(4);
                         seqs[number] += 1;
                         event(u8::try_from(number).unwrap(), seqs[number])
                     })

@@ -40,6 +40,16 @@ impl Json {
         serde_json::from_str(self.0.get()).unwrap_or(serde_json::Value::Null)
     }
 
+    /// Like [`Self::to_value`], without the fields at these paths. For an input and its
+    /// [`DISPLAY_FIELDS`](crate::Activity::DISPLAY_FIELDS), this is what replay compares.
+    pub fn to_value_without(&self, paths: &[&str]) -> serde_json::Value {
+        let mut value = self.to_value();
+        for path in paths {
+            remove_at(&mut value, path);
+        }
+        value
+    }
+
     /// The text as recorded.
     pub fn as_str(&self) -> &str {
         self.0.get()
@@ -56,20 +66,43 @@ impl Json {
         self.first_difference_except(other, &[])
     }
 
-    /// Like [`Self::first_difference`], without these top-level fields.
+    /// Like [`Self::first_difference`], without the fields at these paths.
     pub(crate) fn first_difference_except(
         &self,
         other: &Self,
-        fields: &[&str],
+        paths: &[&str],
     ) -> Option<Difference> {
         if self.as_str() == other.as_str() {
             return None;
         }
-        let mut values = [self.to_value(), other.to_value()];
-        for object in values.iter_mut().filter_map(serde_json::Value::as_object_mut) {
-            object.retain(|name, _| !fields.contains(&name.as_str()));
+        difference_at(String::new(), &self.to_value_without(paths), &other.to_value_without(paths))
+    }
+}
+
+/// Applies one path of [`DISPLAY_FIELDS`](crate::Activity::DISPLAY_FIELDS).
+fn remove_at(value: &mut serde_json::Value, path: &str) {
+    use serde_json::Value;
+    match value {
+        Value::Array(items) => {
+            for item in items {
+                remove_at(item, path);
+            }
         }
-        difference_at(String::new(), &values[0], &values[1])
+        Value::Object(fields) => {
+            // The whole path is tried first, because the name of a field can contain a dot.
+            fields.remove(path);
+            if let Some(name) = path.strip_suffix('?')
+                && let Some(Value::String(text)) = fields.get_mut(name)
+            {
+                text.clear();
+            }
+            if let Some((name, rest)) = path.split_once('.')
+                && let Some(inner) = fields.get_mut(name)
+            {
+                remove_at(inner, rest);
+            }
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
 
@@ -153,6 +186,26 @@ mod tests {
         let difference = left.first_difference_except(&right, &["a"]);
         assert_eq!(difference.unwrap().path, "b.a");
         assert_eq!(left.first_difference_except(&right, &["a", "b"]), None);
+    }
+
+    #[test]
+    fn a_path_exempts_only_the_field_that_it_names() {
+        for (path, left, right, difference) in [
+            ("a.text", r#"{"a":{"text":"x","n":1}}"#, r#"{"a":{"text":"y","n":1}}"#, None),
+            ("a.text", r#"{"a":{"text":"x","n":1}}"#, r#"{"a":{"n":2}}"#, Some("a.n")),
+            ("a.text", r#"{"text":"x"}"#, r#"{"text":"y"}"#, Some("text")),
+            ("a.text", r#"{"a":{"text":"x"}}"#, r#"{"a":null}"#, Some("a")),
+            ("a.text", r#"{"a":[{"text":"x"},[{"text":"y"}]]}"#, r#"{"a":[{},[{}]]}"#, None),
+            ("a.text", r#"{"a":[{"text":"x"}]}"#, r#"{"a":[]}"#, Some("a[0]")),
+            ("a.text", r#"{"a.text":"x"}"#, r#"{"a.text":"y"}"#, None),
+            ("a.why?", r#"{"a":{"why":"x"}}"#, r#"{"a":{"why":"y"}}"#, None),
+            ("why?", r#"{"why":"x"}"#, r#"{"why":null}"#, Some("why")),
+            ("why?", r#"{"why":"x"}"#, "{}", Some("why")),
+        ] {
+            let [left, right] = [left, right].map(|it| serde_json::from_str::<Json>(it).unwrap());
+            let found = left.first_difference_except(&right, &[path]).map(|it| it.path);
+            assert_eq!(found.as_deref(), difference, "{path}: {left} and {right}");
+        }
     }
 
     #[test]

@@ -16,6 +16,7 @@ pub mod migration;
 pub mod mirror;
 pub mod ovn_harness;
 mod proof;
+pub mod prose;
 pub mod raft;
 pub mod readers;
 pub mod real;

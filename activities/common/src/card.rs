@@ -42,7 +42,8 @@ pub trait ClusterActivity: Serialize + DeserializeOwned + Clone + Send + Sync + 
     const RENEWED_EVERY: Option<Duration> = None;
     /// For a kept change or a watch: when the runner looks after it.
     const UPKEEP: Upkeep = Upkeep::OnceDriven;
-    /// Fields that only people read, and that replay does not compare.
+    /// The paths of fields that only people read, and that replay does not compare: `context.what`.
+    /// List each field that a workflow fills with words of its own.
     const DISPLAY_FIELDS: &'static [&'static str] = &[];
 
     /// The summary as it was first released, if [`Self::summary`] has been reworded since.
@@ -272,6 +273,7 @@ pub struct Card {
     name: &'static str,
     effect: Effect,
     roles: &'static [StepRole],
+    display_fields: &'static [&'static str],
     meaning: &'static dyn RecordedMeaning,
     permissions: fn() -> Vec<Permission>,
     register: fn(Registry, &Arc<Cluster>) -> Registry,
@@ -294,6 +296,7 @@ impl Card {
             name: A::NAME.as_str(),
             effect: A::EFFECT,
             roles: A::ROLES,
+            display_fields: A::DISPLAY_FIELDS,
             meaning: &MeaningOf::<A>(PhantomData),
             permissions: A::permissions,
             register: Registry::activity::<OnCluster<A>>,
@@ -314,6 +317,11 @@ impl Card {
 
     pub fn has_role(&self, role: StepRole) -> bool {
         self.roles.contains(&role)
+    }
+
+    /// See [`ClusterActivity::DISPLAY_FIELDS`].
+    pub fn display_fields(&self) -> &'static [&'static str] {
+        self.display_fields
     }
 
     pub fn meaning(&self) -> &'static dyn RecordedMeaning {

@@ -26,6 +26,8 @@ pub struct Check {
 }
 
 /// Identifies a finding from one day to the next. Its text can't, since that has counts and times.
+///
+/// Journals store keys and replay compares them, so the words of `object` must not change.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct FindingKey {
     /// The check's ID: `operators`.

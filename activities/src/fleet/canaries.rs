@@ -70,6 +70,7 @@ pub struct PauseChild {
 impl Activity for PauseChild {
     const NAME: ActivityName = ActivityName::new("pause-child");
     const EFFECT: Effect = Effect::Declare;
+    const DISPLAY_FIELDS: &'static [&'static str] = &["reason"];
     type World = Arc<dyn FleetPort>;
     type Output = bool;
 

@@ -79,6 +79,8 @@ pub struct OverduePod {
 impl ClusterActivity for WatchBlockingPods {
     card!("watch-blocking-pods", Observe);
     const PLANNING: Planning<Self> = Planning::Assume;
+    // The watch depends on whether a deletion is blocked, but only shows the reason.
+    const DISPLAY_FIELDS: &'static [&'static str] = &["held_back?"];
     type Output = Option<OverduePod>;
 
     fn summary(&self) -> String {

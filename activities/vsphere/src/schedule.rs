@@ -27,6 +27,7 @@ pub struct ScheduleUpgrades {
 impl ClusterActivity for ScheduleUpgrades {
     card!("schedule-upgrades", Declare);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const DISPLAY_FIELDS: &'static [&'static str] = &["of"];
     type Output = ();
 
     fn summary(&self) -> String {
@@ -111,6 +112,7 @@ pub struct ResetSchedules(pub ScheduleUpgrades);
 impl ClusterActivity for ResetSchedules {
     card!("reset-schedules", Declare);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const DISPLAY_FIELDS: &'static [&'static str] = &["of"];
     type Output = ();
 
     fn summary(&self) -> String {

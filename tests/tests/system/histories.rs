@@ -9,6 +9,7 @@ use windlass_activities::windows::{FindWindow, MissedWindow, Placement};
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::journal::{JournalReader, verify};
 use windlass_engine::{Effect, Event, Json, OpenCommand, Record, Registry, replay};
+use windlass_tests::prose::{assert_no_compared_prose, compared_prose};
 use windlass_workflows::PATCHES;
 
 fn corpus() -> Vec<PathBuf> {
@@ -76,6 +77,7 @@ async fn every_recorded_history_replays() {
         for head in reader.runs().runs {
             let history: Vec<Record> =
                 reader.records_of(head.run).map(|record| record.expect("it decodes")).collect();
+            assert_no_compared_prose(&name.to_string(), &history);
             let mut step =
                 replay(history, &registry).unwrap_or_else(|mismatch| panic!("{name}: {mismatch}"));
             if dir.ends_with("cluster-update-r1-0.5-stale-yes-half-way") {
@@ -143,6 +145,33 @@ async fn a_run_replays_under_other_time_zone_rules() {
     in_blackout["blackout"] = json!("2027-01-01");
     *preflight = Json::of(&in_blackout).unwrap();
     assert!(replay(history, &registry()).unwrap().ended.is_some());
+}
+
+/// Catches: a nested text is compared again, or the check for prose misses a compared text.
+#[tokio::test(start_paused = true)]
+async fn replay_ignores_a_reworded_display_field_and_the_check_reports_any_other() {
+    let dir = windlass_tests::readers::corpus("eus-update-r2-0.8-half-way");
+    let reader = JournalReader::open(&dir).unwrap();
+    let records = reader.records_of(reader.runs().runs[0].run);
+    let history: Vec<Record> = records.map(Result::unwrap).collect();
+    let with_words_in = |field: &str| {
+        let mut history = history.clone();
+        let preflight = input_of(&mut history, "preflight");
+        let mut input = preflight.to_value();
+        input["longest_step"][field] = json!("other words");
+        *preflight = Json::of(&input).unwrap();
+        history
+    };
+
+    let reworded = with_words_in("name");
+    assert_eq!(compared_prose(&reworded), [""; 0]);
+    replay(reworded, &registry()).unwrap();
+
+    let compared = with_words_in("remark");
+    let found = "activity preflight, path longest_step.remark: \"other words\"";
+    assert_eq!(compared_prose(&compared), [found]);
+    let mismatch = replay(compared, &registry()).err().unwrap();
+    assert!(mismatch.message.contains("input.longest_step.remark"), "{mismatch}");
 }
 
 /// The input of the first step of this name.

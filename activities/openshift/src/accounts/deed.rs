@@ -5,7 +5,7 @@ use windlass_cluster::{NodeName, PoolName};
 use super::survey::{NodeMark, UpdatePhase};
 use crate::guard::urgent::ROLL_NOW;
 
-/// A report is the input of a step, so replay depends on this order and on the words.
+/// A report lists its sentences in this order.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Deed {
     /// It went to the target of the round that is open.

@@ -119,6 +119,7 @@ pub struct ReportUnasked(pub Unasked);
 impl ClusterActivity for ReportUnasked {
     card!("report-unasked-nodes", Observe);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const DISPLAY_FIELDS: &'static [&'static str] = &["what"];
     type Output = ();
 
     fn summary(&self) -> String {

@@ -79,6 +79,7 @@ pub struct StartEtcdBackup {
 impl ClusterActivity for StartEtcdBackup {
     card!("start-etcd-backup", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const DISPLAY_FIELDS: &'static [&'static str] = &["occasion"];
     type Output = String;
 
     fn summary(&self) -> String {

@@ -35,6 +35,7 @@ pub struct ProbesPassed {
 impl ClusterActivity for ProbeHealth {
     card!("probe-health", Observe, BetweenRounds);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const DISPLAY_FIELDS: &'static [&'static str] = &["label"];
     type Output = ProbesPassed;
 
     fn summary(&self) -> String {

@@ -173,6 +173,8 @@ macro_rules! hook_activities {
         impl ClusterActivity for $activity {
             card!($name, $effect);
             const PLANNING: Planning<Self> = Planning::Assume;
+            // Hooks are given these texts, but `context.number` identifies the execution.
+            const DISPLAY_FIELDS: &'static [&'static str] = &["context.error", "context.what"];
             type Output = HookOutput;
 
             fn summary(&self) -> String {

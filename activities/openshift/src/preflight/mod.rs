@@ -173,7 +173,7 @@ impl Preflight {
 impl ClusterActivity for Preflight {
     card!("preflight", Observe);
     // A blackout only warns, and its first and last hour depend on the build's time zone rules.
-    const DISPLAY_FIELDS: &'static [&'static str] = &["blackout"];
+    const DISPLAY_FIELDS: &'static [&'static str] = &["blackout", "longest_step.name"];
     const PLANNING: Planning<Self> = Planning::Check(|report: &mut PreflightReport| PlanFindings {
         drains: std::mem::take(&mut report.drains),
         headroom: std::mem::take(&mut report.headroom),

@@ -105,7 +105,7 @@ pub(super) async fn product_troubles(
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitProduct {
     pub product: String,
-    /// What the rules mean: `idle`, `ready`.
+    /// What the rules mean, for the summary.
     pub state: String,
     pub rules: Vec<ObjectRule>,
     pub version: Version,
@@ -114,6 +114,7 @@ pub struct AwaitProduct {
 impl ClusterActivity for AwaitProduct {
     card!("await-product", Observe);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const DISPLAY_FIELDS: &'static [&'static str] = &["state"];
     type Output = ();
 
     fn summary(&self) -> String {

@@ -116,6 +116,7 @@ pub struct PinImages {
 impl ClusterActivity for PinImages {
     card!("pin-images", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
+    const DISPLAY_FIELDS: &'static [&'static str] = &["window.step"];
     type Output = bool;
 
     fn summary(&self) -> String {

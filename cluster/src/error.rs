@@ -140,7 +140,7 @@ impl CallError {
         let call = &self.call;
         match &self.failure {
             CallFailure::Answered { status, .. } if status.code == 401 => {
-                format!("{call}: {LOGIN_ENDED}")
+                format!("{call}: the login {LOGIN_ENDED}")
             }
             CallFailure::Answered { status, .. } if is_of_rbac(status) => {
                 format!("{call}: permission missing: {}; ask for it, then retry", call.permission())
@@ -164,9 +164,9 @@ impl CallError {
     }
 }
 
-/// The message for an expired login.
+/// The message for an expired login, without its subject.
 pub(crate) const LOGIN_ENDED: &str =
-    "the login has ended; run `oc login` for this cluster, the kubeconfig is read again";
+    "has ended; run `oc login` for this cluster, the kubeconfig is read again";
 
 /// Whether a webhook or an admission policy refused a request. They choose their own status code,
 /// and share 403 with authorization, so only the message tells them apart.

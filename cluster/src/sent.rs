@@ -30,7 +30,15 @@ pub struct SentRequest {
 impl SentRequest {
     /// Its kind of [`Observation`](windlass_engine::Observation).
     pub const KIND: &'static str = "request";
+
+    /// The status code, if the server has refused the request.
+    pub fn refusal(&self) -> Option<u16> {
+        self.answer.strip_prefix(REFUSED)?.parse().ok()
+    }
 }
+
+/// Precedes the status code in the answer to a refused request. Journals store it.
+const REFUSED: &str = "refused: ";
 
 /// A request in flight. It is recorded when it is dropped, so also if its attempt is aborted.
 pub(crate) struct Sending {
@@ -73,7 +81,7 @@ impl Sending {
     pub(crate) fn responded(self, outcome: Result<http::StatusCode, &CallFailure>) {
         self.end(outcome.map(|status| match status.as_u16() {
             200..300 => "ok".to_owned(),
-            code => format!("refused: {code}"),
+            code => format!("{REFUSED}{code}"),
         }));
     }
 
@@ -81,7 +89,7 @@ impl Sending {
         self.succeeded = outcome.is_ok();
         let answer = match outcome {
             Ok(answer) => answer,
-            Err(CallFailure::Answered { status, .. }) => format!("refused: {}", status.code),
+            Err(CallFailure::Answered { status, .. }) => format!("{REFUSED}{}", status.code),
             Err(CallFailure::Unreadable(_)) => "unreadable answer".to_owned(),
             Err(CallFailure::Lost(_) | CallFailure::TimedOut(_)) => return,
             Err(
@@ -174,5 +182,14 @@ mod tests {
             json!(["login", "--token", "REDACTED-1"]),
         );
         check("pods", json!("a".repeat(70_000)), json!("(70002 bytes)"));
+    }
+
+    #[test]
+    fn a_refusal_is_read_as_released() {
+        for (answer, code) in [("refused: 404", Some(404)), ("ok", None), ("exit 1", None)] {
+            let stored = serde_json::json!({"method": "DELETE", "target": "/a", "answer": answer});
+            let request: SentRequest = serde_json::from_value(stored).unwrap();
+            assert_eq!(request.refusal(), code);
+        }
     }
 }

@@ -84,8 +84,9 @@ pub enum ApiState {
     LoginEnded {
         /// By our clock.
         since: Timestamp,
-        /// The error, and the result of reloading the kubeconfig.
-        error: String,
+        /// What has happened to the login, as a sentence without its subject: `has ended; …`. It
+        /// includes the result of reloading the kubeconfig.
+        what: String,
     },
     /// A permission is missing.
     Forbidden { error: String },
@@ -119,7 +120,7 @@ impl Watches {
             return ApiState::Forbidden { error: trouble.error.clone() };
         }
         if let Some(WatchProblem { since, error, .. }) = self.first(WatchProblemKind::Login) {
-            return ApiState::LoginEnded { since: *since, error: error.clone() };
+            return ApiState::LoginEnded { since: *since, what: error.clone() };
         }
         if let Some(WatchProblem { since, error, .. }) = self.first(WatchProblemKind::Connection) {
             return ApiState::Lost { since: *since, error: error.clone() };

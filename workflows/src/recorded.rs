@@ -100,6 +100,9 @@ pub fn says_how_to_continue(line: &str) -> bool {
     line.starts_with(&how_to_continue(""))
 }
 
+/// In the gate for a removal from ovn-central that leaves no member to spare.
+pub const TWO_MEMBERS_LEFT: &str = "Only two members are left";
+
 /// Between a person and a gate, as in the engine's error. The person's reason follows.
 pub const REJECTED_GATE: &str = " rejected gate ";
 
@@ -107,7 +110,7 @@ pub const REJECTED_GATE: &str = " rejected gate ";
 pub(crate) const SKIPPED_BY: &str = " skipped by ";
 
 /// Between the clusters in a fleet's result.
-pub(crate) const NEXT_CLUSTER: &str = " | ";
+pub const NEXT_CLUSTER: &str = " | ";
 
 /// Whether the start of a line ends inside a person's reason. In a fleet's texts, our own words
 /// follow a reason on the same line.

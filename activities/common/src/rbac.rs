@@ -9,6 +9,15 @@ pub use review::lacking;
 pub use roles::{Grantee, bindings, roles_granting};
 use windlass_cluster::lease;
 
+/// The command that prints the roles, for the messages of checks. A check does not know which
+/// workflow runs it, so a plan fills that in with [`name_workflow`].
+pub const RBAC_COMMAND: &str = "windlass rbac WORKFLOW";
+
+/// Puts the workflow's name into each [`RBAC_COMMAND`] in a message.
+pub fn name_workflow(message: &str, workflow: &str) -> String {
+    message.replace(RBAC_COMMAND, &format!("windlass rbac {workflow}"))
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Permission {
     pub verb: &'static str,

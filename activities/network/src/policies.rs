@@ -32,15 +32,18 @@ pub struct HostPolicy {
 /// The ID under which a recheck reports a policy.
 const POLICY_CHECK: &str = "host-policies";
 
+/// Precedes a policy's name in its key. Journals store the key, so this must not change.
+const KEY_PREFIX: &str = "policy ";
+
 impl HostPolicy {
     /// With its UID, so that a policy which is applied again is news.
     pub fn key(&self) -> FindingKey {
-        FindingKey::new(POLICY_CHECK, format!("policy {}", self.name), &self.uid)
+        FindingKey::new(POLICY_CHECK, format!("{KEY_PREFIX}{}", self.name), &self.uid)
     }
 
     /// Enough of it to save and delete it. `None` for the key of another check.
     pub fn of_key(key: &FindingKey) -> Option<Self> {
-        let name = key.object.strip_prefix("policy ")?;
+        let name = key.object.strip_prefix(KEY_PREFIX)?;
         (key.check == POLICY_CHECK).then(|| Self {
             name: name.to_owned(),
             uid: key.symptom.clone(),
@@ -324,5 +327,13 @@ mod tests {
             json!({"name": "p", "labels": {"a": "b"}, "annotations": null})
         );
         assert!(object["status"].is_null() && object["kind"] == "NodeNetworkConfigurationPolicy");
+    }
+
+    #[test]
+    fn the_key_of_a_policy_is_read_as_released() {
+        let released = FindingKey::new("host-policies", "policy bond", "uid-1");
+        let policy = HostPolicy::of_key(&released).unwrap();
+        assert_eq!([policy.name.as_str(), policy.uid.as_str()], ["bond", "uid-1"]);
+        assert_eq!(policy.key(), released);
     }
 }

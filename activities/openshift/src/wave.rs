@@ -6,6 +6,7 @@ use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::meaning::{Meaning, Premise};
 use windlass_common::rbac::{MACHINE_CONFIG, Permission, on};
 use windlass_common::text::plural::count;
+use windlass_common::text::recorded::{pool_state, revert_with_caveat};
 use windlass_engine::{ActivityContext, ActivityError, RunId};
 
 use crate::image_mode::ImageMode;
@@ -75,15 +76,27 @@ impl Wave {
 
     /// Instructions for moving the nodes back manually.
     pub fn by_hand(&self) -> String {
+        let (condition, commands) = self.removal();
+        format!("{condition}: {commands}")
+    }
+
+    /// The text of the wave as a temporary change.
+    pub fn as_change(&self) -> String {
+        let state = pool_state(&self.pool, "exists for this run's canary wave");
+        let (condition, commands) = self.removal();
+        revert_with_caveat(state, "remove it", condition, commands)
+    }
+
+    /// When the wave can be removed manually, and the commands that do it.
+    fn removal(&self) -> (String, String) {
+        let Self { pool, source, label, .. } = self;
         let nodes: Vec<&str> = self.nodes.iter().map(|node| node.name.as_str()).collect();
-        format!(
-            "once pools {pool} and {source} are unpaused and updated: oc label node {nodes} \
-             {label}- ; wait until `oc get mcp {pool}` shows 0 machines; oc delete mcp {pool}",
-            pool = self.pool,
-            source = self.source,
-            nodes = nodes.join(" "),
-            label = self.label,
-        )
+        let commands = format!(
+            "oc label node {} {label}- ; wait until `oc get mcp {pool}` shows 0 machines; oc \
+             delete mcp {pool}",
+            nodes.join(" ")
+        );
+        (format!("once pools {pool} and {source} are unpaused and updated"), commands)
     }
 
     /// The operator writes default kubelet settings for the role of every pool when it restarts.

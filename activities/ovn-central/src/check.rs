@@ -35,6 +35,9 @@ pub const CENTRAL_CHECKS: CheckFamily = CheckFamily {
     others: &[table::RECONCILERS.id, table::WEBHOOKS.id, UNKNOWN_VERSION, DISK_PRESSURE],
 };
 
+/// Begins a warning that views recognize in stored plans, so these words must stay readable.
+pub const REMOVED_FIRST: &str = "the old member is removed first";
+
 /// With `--add-first`, the image does not show Kube-OVN's version. Accept that if you know the
 /// version.
 const UNKNOWN_VERSION: &str = "unknown-version";

@@ -396,8 +396,9 @@ fn left_by(run: &OpenRun, unfinished: Option<&RunModel>, next: &[String]) -> Vec
         return change::left_by(model);
     }
     // Prefer suggesting a run that finishes the rest; `windlass leftovers` lists the manual commands.
-    let goes_on = next.iter().any(|it| it.starts_with("windlass start"));
-    let lines = if goes_on { 1 } else { usize::MAX };
+    let rest = Adviser::of_own(run).command(Suggestion::StartRest);
+    let suggests_rest = rest.is_some_and(|rest| next.iter().any(|it| it.starts_with(&rest)));
+    let lines = if suggests_rest { 1 } else { usize::MAX };
     let of_change = |held| change::not_reverted(held).into_iter().take(lines);
     run.held.values().flat_map(of_change).collect()
 }

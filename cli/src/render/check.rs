@@ -1,13 +1,14 @@
 //! Whether this build can replay a run, and if not, why.
 
 use serde::Serialize;
+use windlass_engine::ADVICE_MARK;
 use windlass_engine::{
     DeterminismCheck, Event, OpenCommand, OpenRun, Record, Registry, RunId, replay_with,
 };
 use windlass_history::report::columns::columns;
 use windlass_history::report::printable::visible;
-use windlass_history::report::unreplayable;
 use windlass_history::run::labels;
+use windlass_history::run::recorded::without_engine_advice;
 
 /// What this build would do with a run; a public contract.
 #[derive(Serialize)]
@@ -52,7 +53,7 @@ impl ReplayCheck {
             Err(mismatch) => Some(mismatch.message),
             Ok(_) if lacks.is_empty() => None,
             Ok(_) => Some(format!(
-                "run {run:#}: this build has no {}, which the run needs next\n  next:     \
+                "run {run:#}: this build has no {}, which the run needs next{ADVICE_MARK}     \
                  `windlass resume {run:#}` with build {build}, or a newer one that has it",
                 lacks.join(", "),
                 run = state.run
@@ -115,7 +116,7 @@ pub(crate) fn table(verdicts: &[ReplayCheck], width: Option<usize>) -> String {
     let messages = verdicts
         .iter()
         .filter_map(|verdict| verdict.message.as_ref())
-        .map(|message| format!("\n{}\n", visible(unreplayable::cause(message))));
+        .map(|message| format!("\n{}\n", visible(without_engine_advice(message))));
     columns(&rows, width) + &messages.collect::<String>()
 }
 

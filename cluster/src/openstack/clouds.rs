@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use windlass_engine::ActivityError;
 use windlass_engine::secrets::remember;
+use windlass_input::SAVE_AS_UTF8;
 use windlass_input::limits::LOGIN;
 
 /// OpenStack's standard variable for the file's path.
@@ -172,7 +173,7 @@ async fn read(path: &Path, name: &str) -> Result<CloudAccess, ActivityError> {
 }
 
 fn unusable(path: &Path, why: &str) -> ActivityError {
-    let advice = if why.ends_with("then retry") { "" } else { "; fix it, then retry" };
+    let advice = if why.ends_with(SAVE_AS_UTF8) { "" } else { "; fix it, then retry" };
     ActivityError::permanent(
         "bad-clouds",
         format!("{} can't be used: {why}{advice}", path.display()),

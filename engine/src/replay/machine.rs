@@ -13,6 +13,7 @@ use crate::json::Json;
 use crate::origin::successor;
 use crate::oversize;
 use crate::program::Program;
+use crate::replay::ADVICE_MARK;
 use crate::replay::mismatch::{Deviation, Mismatch, compare};
 use crate::replay::provenance::Provenance;
 use crate::replay::{
@@ -146,7 +147,7 @@ impl ReplayMachine {
             let known = known.join(", ");
             let resume = registry.program.resume(run);
             return Err(unsupported(format!(
-                "run {run:#}: this build has no workflow {workflow} (it has: {known})\n  next: \
+                "run {run:#}: this build has no workflow {workflow} (it has: {known}){ADVICE_MARK} \
                  {resume} with a build that has it"
             )));
         };
@@ -447,8 +448,8 @@ impl ReplayMachine {
                 let resume = self.program.resume(run);
                 let message = format!(
                     "run {run:#} ({workflow}) broke a rule for workflows after event {seq}\n  \
-                     {violation}\n  next: fix the workflow, then {resume} with the new build; no \
-                     progress was lost"
+                     {violation}{ADVICE_MARK} fix the workflow, then {resume} with the new build; \
+                     no progress was lost"
                 );
                 Err(Mismatch { nondeterminism: false, message })
             }

@@ -8,6 +8,10 @@ use crate::replay::ReplayMachine;
 use crate::replay::command::{CommandKind, WorkflowCommand};
 use crate::state::OpenRun;
 
+/// Begins the advice in the message of a [`Mismatch`], or of a run that is parked because of its
+/// code. Journals store these messages, so the mark never changes.
+pub const ADVICE_MARK: &str = "\n  next:";
+
 /// Why a history does not match the code. The text is ready to print.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Mismatch {
@@ -51,8 +55,8 @@ impl Mismatch {
         let message = format!(
             "run {run:#} ({workflow}, revision {revision}): this build of the workflow no longer \
              matches event {seq} of the history\n  recorded: {recorded}\n  now:      {asked}\n  \
-             differs:  {differs}\n  next:     {resume} with build {build}, which recorded it; or \
-             guard the change with ctx.patched(\"…\") and resume with that"
+             differs:  {differs}{ADVICE_MARK}     {resume} with build {build}, which recorded it; \
+             or guard the change with ctx.patched(\"…\") and resume with that"
         );
         Self { nondeterminism: true, message }
     }
@@ -70,8 +74,8 @@ impl Mismatch {
         let message = format!(
             "run {run:#} ({workflow}, revision {revision}): two replays of the workflow differ \
              after event {seq}\n  first:    {first}\n  second:   {again}\n  differs:  \
-             {differs}\n  next:     make the workflow deterministic (no clocks, random numbers, \
-             statics or order of a HashMap), then {resume} with that build"
+             {differs}{ADVICE_MARK}     make the workflow deterministic (no clocks, random \
+             numbers, statics or order of a HashMap), then {resume} with that build"
         );
         Self { nondeterminism: true, message }
     }

@@ -15,6 +15,6 @@ pub(crate) use command::{CommandKind, CommandOutcome, WorkflowCommand};
 pub(crate) use lookahead::Lookahead;
 pub(crate) use machine::{ReplayMachine, panic_text};
 pub use machine::{Step, replay, replay_with};
-pub use mismatch::Mismatch;
+pub use mismatch::{ADVICE_MARK, Mismatch};
 pub use shadow::DeterminismCheck;
 pub(crate) use shared::{Kept, SharedReplayState};

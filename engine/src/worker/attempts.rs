@@ -13,6 +13,7 @@ use crate::json::Json;
 use crate::observation::{OBSERVED_SIGNAL, Observer};
 use crate::oversize;
 use crate::permit::Permission;
+use crate::replay::ADVICE_MARK;
 use crate::worker::check::Inquiry;
 use crate::worker::deadlines::Due;
 use crate::worker::hook::{AttemptInfo, Before};
@@ -144,8 +145,8 @@ impl Worker {
         }
         let Some(entry) = self.registry.find_activity(name) else {
             let message = format!(
-                "run {run:#}: this build has no activity {name}\n  next: resume it with a build \
-                 that has it"
+                "run {run:#}: this build has no activity {name}{ADVICE_MARK} resume it with a \
+                 build that has it"
             );
             self.park(run, ParkReason::Unsupported { message });
             return None;

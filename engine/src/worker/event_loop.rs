@@ -8,6 +8,7 @@ use crate::event::{Event, NewEvent, ParkReason, Record};
 use crate::ids::{CommandId, RunId};
 use crate::journal::MAX_PAYLOAD_BYTES;
 use crate::oversize;
+use crate::replay::ADVICE_MARK;
 use crate::replay::{CommandKind, Mismatch, WorkflowCommand};
 use crate::state::OpenCommand;
 use crate::time::{Clock, Timestamp};
@@ -249,7 +250,7 @@ impl Worker {
                 let what = oversize::error("a name or a held value");
                 let resume = self.registry.program.resume(run);
                 let message = format!(
-                    "run {run:#}: {what}\n  next: fix the workflow, then {resume} with the new \
+                    "run {run:#}: {what}{ADVICE_MARK} fix the workflow, then {resume} with the new \
                      build"
                 );
                 self.park_broken(run, Mismatch::unsupported(message));
@@ -350,7 +351,7 @@ impl Worker {
             };
             if !asked.approval.as_ref().is_some_and(approved) {
                 let message = format!(
-                    "run {run:#}: {} is irreversible and has no recorded approval\n  next: fix \
+                    "run {run:#}: {} is irreversible and has no recorded approval{ADVICE_MARK} fix \
                      the workflow so that it passes a gate first, then {} with the new build",
                     asked.summary,
                     self.registry.program.resume(run)

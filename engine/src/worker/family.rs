@@ -10,6 +10,7 @@ use crate::ids::{CommandId, RunId};
 use crate::journal::JournalError;
 use crate::origin::{CHILD, CHILD_CANCELLED, Child, NewRun, Origin, successor};
 use crate::oversize;
+use crate::replay::ADVICE_MARK;
 use crate::state::{OpenCommand, OpenRun, RunEnd};
 use crate::stored_run::StoredRun;
 use crate::worker::{Message, Worker};
@@ -78,8 +79,8 @@ impl Worker {
         let Some(revision) = self.registry.revision(&workflow) else {
             let resume = self.registry.program.resume(parent);
             let message = format!(
-                "run {parent:#}: this build has no workflow {workflow}\n  next: {resume} with a \
-                 build that has it"
+                "run {parent:#}: this build has no workflow {workflow}{ADVICE_MARK} {resume} with \
+                 a build that has it"
             );
             return self.park(parent, ParkReason::Unsupported { message });
         };

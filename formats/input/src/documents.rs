@@ -3,6 +3,7 @@
 use std::io::{self, BufRead, Read as _};
 
 use crate::json::JsonScanner;
+use crate::read::SAVE_AS_UTF8;
 use crate::{InputError, Limit, decode};
 
 /// The documents of a stream, each within a limit.
@@ -23,8 +24,7 @@ impl<'a> Documents<'a> {
     pub fn new(from: &'a mut dyn BufRead, limit: Limit) -> Result<Self, InputError> {
         let start = from.fill_buf()?;
         if start.starts_with(b"\xff\xfe") || start.starts_with(b"\xfe\xff") {
-            let advice = "save the file as UTF-8, then retry";
-            return Err(InputError::new("it is in UTF-16", advice));
+            return Err(InputError::new("it is in UTF-16", SAVE_AS_UTF8));
         }
         let text = start.strip_prefix(b"\xef\xbb\xbf").unwrap_or(start);
         let is_json = text.trim_ascii_start().starts_with(b"{");

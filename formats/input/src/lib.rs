@@ -26,4 +26,4 @@ pub use documents::{Document, Documents};
 pub use error::InputError;
 pub use limits::Limit;
 pub use pasted::{refuse_fence, with_plain_spaces};
-pub use read::{decode, files_in};
+pub use read::{SAVE_AS_UTF8, decode, files_in};

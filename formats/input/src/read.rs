@@ -78,9 +78,12 @@ pub(crate) fn open_pipe(path: PathBuf, wait: Duration) -> io::Result<File> {
     })?
 }
 
+/// The advice that ends the error for a file in another encoding.
+pub const SAVE_AS_UTF8: &str = "save the file as UTF-8, then retry";
+
 /// The text of a file: UTF-8 with or without a byte-order mark, or UTF-16 with one.
 pub fn decode(mut bytes: Vec<u8>) -> Result<String, InputError> {
-    let refuse = |fault| InputError::new(fault, "save the file as UTF-8, then retry");
+    let refuse = |fault| InputError::new(fault, SAVE_AS_UTF8);
     let (encoding, mark) = Encoding::for_bom(&bytes).unwrap_or((UTF_8, 0));
     bytes.drain(..mark);
     let text = if encoding == UTF_8 {

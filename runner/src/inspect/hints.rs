@@ -9,6 +9,7 @@ use windlass_engine::{OpenRun, RunId};
 use windlass_history::report::hints::{ClusterOptions, Hints, JournalOptions};
 use windlass_history::run::fleet_input::fleet_input;
 use windlass_workflows::HOSTED_MOVE;
+use windlass_workflows::recorded::NEXT_CLUSTER;
 
 use crate::connect::contexts::KnownContext;
 use crate::runner::Runner;
@@ -54,7 +55,7 @@ impl Runner {
             .collect();
         // A fleet reports on its clusters as in `east: WHY | west: WHY`.
         Hints::new(journal, move |before| {
-            let entry = before.rsplit(" | ").next().unwrap_or_default();
+            let entry = before.rsplit(NEXT_CLUSTER).next().unwrap_or_default();
             let cluster = entry.split(' ').find_map(|word| members.get(word));
             ClusterOptions { with_run: false, ..runner.cluster_options(cluster) }
         })

@@ -6,8 +6,8 @@ use windlass_activities::update::recheck::FindUpdateObstacles;
 use windlass_cluster::Cluster;
 use windlass_engine::control::Action;
 use windlass_engine::{Json, Record, Registry, RunId};
-use windlass_history::report::unreplayable;
 use windlass_history::run::recheck::RecheckLog;
+use windlass_history::run::recorded::without_engine_advice;
 use windlass_workflows::{has_rechecks, next_recheck, register};
 
 use super::workers::offline_registry;
@@ -53,7 +53,7 @@ impl Runner {
             };
             let recorded = recorded_recheck(&history).filter(|_| !state.cancelling);
             let next = next_recheck(history, &offline_registry());
-            let next = next.map_err(|it| failed(unreplayable::cause(&it.message).to_owned()))?;
+            let next = next.map_err(|it| failed(without_engine_advice(&it.message).to_owned()))?;
             let has_begun = next.is_none();
             let (activity, input) =
                 next.or(recorded).ok_or_else(|| nothing_ahead(run, &state.workflow))?;

@@ -7,6 +7,7 @@ use windlass_activities::openshift::enforce_pause::{HELD_BY, POLICY};
 use windlass_activities::openshift::guard::policy::{TICKETS, VERSION};
 use windlass_activities::openshift::guard::{GUARDED, HELD, left_policy};
 use windlass_activities::openshift::machine_health::{NAMESPACE, PAUSED, health_checks, is_ours};
+use windlass_activities::text::recorded::{pool_state, revert_by_hand, revert_with_caveat};
 use windlass_cluster::views::{AdmissionPolicy, MachineConfigPool, NodeHealthCheck, View as _};
 use windlass_cluster::{CallError, Cluster, Query};
 use windlass_engine::{Event, Json, OpenRun, PendingRevert, RunId};
@@ -254,10 +255,13 @@ pub(crate) async fn marked_changes(cluster: &Cluster) -> Result<Vec<MarkedChange
             let name = pool.name();
             found.push(MarkedChange {
                 key: format!("pool/{name}/paused"),
-                text: format!(
-                    "pool {name} is paused. To unpause it by hand, which reboots its nodes if an \
-                     update is waiting: oc patch mcp/{name} --type=merge -p \
-                     '{{\"spec\":{{\"paused\":false}}}}'"
+                text: revert_with_caveat(
+                    pool_state(name, "is paused"),
+                    "unpause it",
+                    "which reboots its nodes if an update is waiting",
+                    format!(
+                        "oc patch mcp/{name} --type=merge -p '{{\"spec\":{{\"paused\":false}}}}'"
+                    ),
                 ),
             });
         }
@@ -268,11 +272,14 @@ pub(crate) async fn marked_changes(cluster: &Cluster) -> Result<Vec<MarkedChange
         if left_policy(&pools) == Some(name) || policies.iter().any(|it| it.name() == name) {
             found.push(MarkedChange {
                 key: format!("admission-policy/{name}"),
-                text: format!(
-                    "admission policy {name} keeps workers from updating. To remove it by hand, \
-                     which lets unpaused pools roll: oc delete \
-                     validatingadmissionpolicybinding,validatingadmissionpolicy {objects}; oc \
-                     annotate mcp --all {marks}"
+                text: revert_with_caveat(
+                    format!("admission policy {name} keeps workers from updating"),
+                    "remove it",
+                    "which lets unpaused pools roll",
+                    format!(
+                        "oc delete validatingadmissionpolicybinding,validatingadmissionpolicy \
+                         {objects}; oc annotate mcp --all {marks}"
+                    ),
                 ),
             });
         }
@@ -287,9 +294,10 @@ async fn paused_health_checks(cluster: &Cluster) -> Result<Vec<MarkedChange>, Ca
             let name = check.name();
             found.push(MarkedChange {
                 key: format!("machine-health-check/{name}/paused"),
-                text: format!(
-                    "machine health check {name} is paused. To resume it by hand: oc -n \
-                     {NAMESPACE} annotate mhc/{name} {PAUSED}-"
+                text: revert_by_hand(
+                    format!("machine health check {name} is paused"),
+                    "resume it",
+                    format!("oc -n {NAMESPACE} annotate mhc/{name} {PAUSED}-"),
                 ),
             });
         }
@@ -300,9 +308,12 @@ async fn paused_health_checks(cluster: &Cluster) -> Result<Vec<MarkedChange>, Ca
             let name = check.name();
             found.push(MarkedChange {
                 key: format!("node-health-check/{name}/paused"),
-                text: format!(
-                    "node health check {name} is paused. To resume it by hand: oc edit \
-                     nodehealthcheck {name}, and remove windlass/… from pauseRequests"
+                text: revert_by_hand(
+                    format!("node health check {name} is paused"),
+                    "resume it",
+                    format!(
+                        "oc edit nodehealthcheck {name}, and remove windlass/… from pauseRequests"
+                    ),
                 ),
             });
         }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
+use windlass_activities::text::recorded::without_command;
 use windlass_cluster::lease::{Stop, read_stops};
 use windlass_cluster::views::{
     ClusterVersion, Conditions as _, MachineConfigPool, Node, View as _,
@@ -11,7 +12,7 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::control::{Action, RECOVERY_SIGNAL, Recovery};
 use windlass_engine::secrets::scrub;
 use windlass_engine::{Event, Json, OpenRun, Pause, Record, RunId};
-use windlass_history::report::{change, format, list};
+use windlass_history::report::{format, list};
 use windlass_history::run::fleet_input::fleet_input;
 use windlass_history::run::recorded::{
     self, RestoreHold, abandoned_error, ends_for_restore, why_ended,
@@ -419,7 +420,7 @@ async fn describe(cluster: &Cluster) -> Result<String, Failure> {
     }
     for marked in marked_changes(cluster).await.unwrap_or_default() {
         if paused_pool(&marked.key).is_none() {
-            parts.push(change::without_command(&marked.text).to_owned());
+            parts.push(without_command(&marked.text).to_owned());
         }
     }
     Ok(format::one_line(&parts.join("; "), LINE))

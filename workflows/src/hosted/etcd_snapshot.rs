@@ -3,6 +3,7 @@
 use windlass_activities::hosted::etcd::{
     EtcdSnapshot, RemoveEtcdScratch, SaveEtcdSnapshot, scratch_file,
 };
+use windlass_activities::text::recorded::revert_with_caveat;
 use windlass_engine::WorkflowResult;
 
 use super::steps::HostedRun;
@@ -18,11 +19,11 @@ pub(super) async fn take_snapshot(run: &HostedRun) -> WorkflowResult<EtcdSnapsho
     let cluster = &run.cluster;
     run.status("taking a snapshot of etcd");
     let key = format!("etcd-scratch/{cluster}");
-    let text = format!(
-        "an etcd pod of {cluster} holds a temporary snapshot. To delete it by hand, for each \
-         pod: {} exec POD -c etcd -- rm -f {}",
-        cluster.oc(),
-        scratch_file()
+    let text = revert_with_caveat(
+        format!("an etcd pod of {cluster} holds a temporary snapshot"),
+        "delete it",
+        "for each pod",
+        format!("{} exec POD -c etcd -- rm -f {}", cluster.oc(), scratch_file()),
     );
     let cluster = || cluster.clone();
     let remove = RemoveEtcdScratch { cluster: cluster() };

@@ -18,6 +18,7 @@ use windlass_activities::hosted::replace::{
     PoolChanges, ReplacementFindings,
 };
 use windlass_activities::openshift::cordon::{CordonNode, UncordonNode};
+use windlass_activities::text::recorded::{revert_by_hand, with_advice};
 use windlass_cluster::{HostedName, NodeName};
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
@@ -144,12 +145,18 @@ impl PoolReplacement<'_> {
     fn record_unfinished(&self) -> WorkflowResult<String> {
         let HostedPoolReplace { pool, name, .. } = self.input;
         let key = format!("unfinished/hosted/{}/node-pool/{pool}", self.run.cluster);
-        let text = format!(
-            "the replacement of node pool {pool} of {} by {name} is unfinished, and both may \
-             exist. To continue, start the same command again. To go back, delete {name}, but only \
-             if this run created it and `{} get nodepool {pool} -o yaml` has no deletionTimestamp",
-            self.run.cluster,
-            self.run.cluster.oc_in(&self.run.cluster.name.namespace)
+        let text = with_advice(
+            format!(
+                "the replacement of node pool {pool} of {} by {name} is unfinished, and both may \
+                 exist",
+                self.run.cluster
+            ),
+            format!(
+                "continue, start the same command again. To go back, delete {name}, but only if \
+                 this run created it and `{} get nodepool {pool} -o yaml` has no \
+                 deletionTimestamp",
+                self.run.cluster.oc_in(&self.run.cluster.name.namespace)
+            ),
         );
         let change = Change::new(&key, text.clone(), Rank::Advice);
         self.run.change(change, |run| async move {
@@ -261,9 +268,10 @@ impl PoolReplacement<'_> {
         let run = self.run;
         let cluster = &self.run.cluster;
         let key = format!("hosted/{cluster}/node/{node}/cordoned");
-        let text = format!(
-            "node {node} of {cluster} is cordoned. To uncordon it by hand: {} adm uncordon {node}",
-            hosted_oc(&cluster.name)
+        let text = revert_by_hand(
+            format!("node {node} of {cluster} is cordoned"),
+            "uncordon it",
+            format!("{} adm uncordon {node}", hosted_oc(&cluster.name)),
         );
         let uncordon = InHosted::new(cluster, UncordonNode { node: node.clone() });
         run.change_undone_by(Change::new(&key, text, Rank::HostedNode), uncordon)?;

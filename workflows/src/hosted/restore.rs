@@ -15,6 +15,7 @@ use windlass_activities::hosted::restore::{
     HostedRemoval, LiftDeletionPauses, RestoreSurvey, TearDownHosted, controllers,
 };
 use windlass_activities::preflight::PlanFindings;
+use windlass_activities::text::recorded::with_advice;
 use windlass_cluster::shell::quote;
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
@@ -255,10 +256,15 @@ async fn approve(
 
 fn unfinished(input: &HostedRestore) -> String {
     let cluster = &input.settings.cluster;
-    format!(
-        "the restore of {cluster} is not finished. If it is paused, do not unpause or delete it. \
-         To start over: windlass start hosted-restore --cluster {cluster} --from {}",
-        quote(&input.from)
+    with_advice(
+        format!(
+            "the restore of {cluster} is not finished. If it is paused, do not unpause or delete \
+             it"
+        ),
+        format!(
+            "start over: windlass start hosted-restore --cluster {cluster} --from {}",
+            quote(&input.from)
+        ),
     )
 }
 

@@ -7,6 +7,7 @@ use windlass_activities::hosted::restore::AwaitOperatorPause;
 use windlass_activities::hosted::scale::{
     AwaitPlaneStopped, PlaneWorkload, ReadPlaneReplicas, ScalePlaneWorkload,
 };
+use windlass_activities::text::recorded::revert_by_hand;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::steps::HostedRun;
@@ -72,10 +73,10 @@ impl HostedRun {
         let running = found.iter().filter(|(_, prior)| *prior > 0);
         for (index, (workload, prior)) in running.enumerate() {
             let key = self.replicas_key(workload);
-            let text = format!(
-                "{workload} of {cluster} is scaled to 0{caveat}. To scale it up by hand: {} scale \
-                 {workload} --replicas={prior}",
-                cluster.oc()
+            let text = revert_by_hand(
+                format!("{workload} of {cluster} is scaled to 0{caveat}"),
+                "scale it up",
+                format!("{} scale {workload} --replicas={prior}", cluster.oc()),
             );
             let scale = |replicas| self.scale(workload, replicas);
             let change = Change::new(&key, text, Rank::Replicas).with_prior(prior);
@@ -206,11 +207,14 @@ impl HostedRun {
             None => format!("hostedcluster/{}", name.name),
         };
         let patch = serde_json::json!({"spec": {"pausedUntil": prior}}).to_string();
-        format!(
-            "{object} is paused{}. To revert that by hand: {} patch {object} --type merge -p {}",
-            self.caveat,
-            self.cluster.oc_in(&name.namespace),
-            windlass_cluster::shell::quote(&patch)
+        revert_by_hand(
+            format!("{object} is paused{}", self.caveat),
+            "revert that",
+            format!(
+                "{} patch {object} --type merge -p {}",
+                self.cluster.oc_in(&name.namespace),
+                windlass_cluster::shell::quote(&patch)
+            ),
         )
     }
 }

@@ -10,6 +10,7 @@ use windlass_activities::hosted::restore::selection::RestorePart;
 use windlass_activities::hosted::restore::{
     AwaitHostedRemoved, AwaitHostedServing, AwaitRestore, CreateRestore,
 };
+use windlass_activities::text::recorded::revert_with_caveat;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::etcd_steps::await_healthy;
@@ -39,10 +40,14 @@ pub(super) async fn take_backup(
     let name = object_name(&cluster.name, run.run_id());
     let create = CreateBackup { cluster: cluster.clone(), name: name.clone(), scope, keep_seconds };
     run.step(create).starts_if(disruption).await?;
-    let text = format!(
-        "backup {name} may still run, and older plugins then pause and unpause hosted clusters. To \
-         withdraw it by hand, only before it is InProgress: {} delete backups.velero.io {name}",
-        cluster.oc_in(OADP)
+    let text = revert_with_caveat(
+        format!(
+            "backup {name} may still run, and older plugins then pause and unpause hosted \
+             clusters"
+        ),
+        "withdraw it",
+        "only before it is InProgress",
+        format!("{} delete backups.velero.io {name}", cluster.oc_in(OADP)),
     );
     run.name_request("backup", text)?;
     let cluster = cluster.clone();

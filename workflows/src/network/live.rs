@@ -8,6 +8,7 @@ use windlass_activities::network::live::{
 };
 use windlass_activities::network::operator::ConfigurePlugin;
 use windlass_activities::openshift::pool::rollout_limit;
+use windlass_activities::text::recorded::revert_with_caveat;
 use windlass_engine::{Approval, WorkflowResult};
 
 use super::steps::{Unfinished, count_nodes};
@@ -89,12 +90,18 @@ async fn back_up_and_start(
         run.step(ConfigurePlugin { plugin, settings }).await?;
     }
     migration.record_unfinished()?;
-    let text = format!(
-        "the live migration may be requested, and reboots every node twice. To withdraw it by hand, \
-         only while network.operator has no spec.migration, and its type is {0}: oc patch \
-         network.config cluster --type=merge -p '{{\"metadata\":{{\"annotations\":\
-         {{\"{ANNOTATION}\":null}}}},\"spec\":{{\"networkType\":\"{0}\"}}}}'",
-        from.name()
+    let text = revert_with_caveat(
+        "the live migration may be requested, and reboots every node twice",
+        "withdraw it",
+        format!(
+            "only while network.operator has no spec.migration, and its type is {}",
+            from.name()
+        ),
+        format!(
+            "oc patch network.config cluster --type=merge -p \
+             '{{\"metadata\":{{\"annotations\":{{\"{ANNOTATION}\":null}}}},\"spec\":{{\"networkType\":\"{}\"}}}}'",
+            from.name()
+        ),
     );
     run.name_request("live", text)?;
     let start = run.step(StartLiveMigration { from, to });

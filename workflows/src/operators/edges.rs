@@ -6,6 +6,7 @@ use windlass_activities::operators::act::{
     ApproveInstallPlan, AwaitEdge, AwaitExtension, DeleteInstallPlans, FindInstallPlan,
     MoveExtension, NextStep, PinExtension, PlanRef, SetOperatorChannel, WakeOlm,
 };
+use windlass_activities::text::recorded::revert_with_caveat;
 use windlass_engine::{ActivityError, WorkflowError, WorkflowResult};
 
 use super::slot::{ApprovedSlot, Outcome, edge_time};
@@ -24,10 +25,11 @@ impl ApprovedSlot<'_> {
             run.status(format!("operators {}: {id} to {}", self.slot, target.to.version));
             let has_new_channel = *channel != target.old_channel;
             if id.is_extension() {
-                let text = format!(
-                    "{id} may update to {} at any time. To withdraw it by hand, unless it is being \
-                     updated, set its version to the installed one: oc edit clusterextension {}",
-                    target.to.version, id.name
+                let text = revert_with_caveat(
+                    format!("{id} may update to {} at any time", target.to.version),
+                    "withdraw it",
+                    "unless it is being updated, set its version to the installed one",
+                    format!("oc edit clusterextension {}", id.name),
                 );
                 run.name_request(REQUEST, text)?;
                 self.start_in_time(MoveExtension(target.clone())).await?;
@@ -114,11 +116,15 @@ impl ApprovedSlot<'_> {
     /// False if the plan was not approved after all.
     async fn take_edge(&self, plan: PlanRef, find: &FindInstallPlan) -> WorkflowResult<bool> {
         let run = self.operators.run;
-        let text = format!(
-            "InstallPlan {1} may be approved. To withdraw it by hand, only in phase \
-             RequiresApproval: oc -n {0} patch installplan {1} --type=merge -p \
-             '{{\"spec\":{{\"approved\":false}}}}'",
-            plan.namespace, plan.name
+        let text = revert_with_caveat(
+            format!("InstallPlan {} may be approved", plan.name),
+            "withdraw it",
+            "only in phase RequiresApproval",
+            format!(
+                "oc -n {} patch installplan {} --type=merge -p \
+                 '{{\"spec\":{{\"approved\":false}}}}'",
+                plan.namespace, plan.name
+            ),
         );
         run.name_request(REQUEST, text)?;
         if self.start(ApproveInstallPlan(plan.clone())).await? != Some(true) {

@@ -11,6 +11,7 @@ use windlass_activities::ovn_central::directory::{
     DatabaseDirectory, DirectoryFound, DirectoryMoved, FindDiskLoginProblem, LookAtDirectory,
     MoveDirectoryAside, SweepHostPods,
 };
+use windlass_activities::text::recorded::revert_by_hand;
 use windlass_cluster::NodeName;
 use windlass_cluster::hosts::HostAccess;
 use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
@@ -261,10 +262,15 @@ impl Central<'_> {
         let access = self.access();
         let namespace = self.found.namespace();
         if matches!(access, HostAccess::Pod { .. }) && self.run.pending(Rank::HostPods).is_empty() {
-            let text = format!(
-                "pods windlass-host-… in {namespace} read the disks of nodes, each for one \
-                     step. To delete them by hand: kubectl delete pod -n {namespace} -l \
-                     app.kubernetes.io/managed-by=windlass"
+            let text = revert_by_hand(
+                format!(
+                    "pods windlass-host-… in {namespace} read the disks of nodes, each for one \
+                     step"
+                ),
+                "delete them",
+                format!(
+                    "kubectl delete pod -n {namespace} -l app.kubernetes.io/managed-by=windlass"
+                ),
             );
             let change = Change::new(HOST_PODS, text, Rank::HostPods);
             self.run.change(change, |run| async move {

@@ -15,6 +15,7 @@ use super::central::Central;
 use super::{CentralChanged, CentralSettings};
 use crate::declaration::{Declaration, DrivenField, InputForm, RoleScope};
 use crate::patch::Patch;
+use crate::recorded::TWO_MEMBERS_LEFT;
 use crate::run::{Clearance, Run};
 
 /// Removes a member.
@@ -200,10 +201,12 @@ fn question(leaving: &Leaving, along: &[Leaving], rest: usize) -> String {
     let all = std::iter::once(leaving).chain(along);
     let all: Vec<String> = all.map(Leaving::describe).collect();
     let outage = if rest == 2 {
-        " Only two members are left: while either of them restarts, the databases are read-only; \
-         existing traffic continues."
+        format!(
+            " {TWO_MEMBERS_LEFT}: while either of them restarts, the databases are read-only; \
+             existing traffic continues."
+        )
     } else {
-        ""
+        String::new()
     };
     format!(
         "Remove {} from ovn-central?\n{servers} A server that was removed can't come back \

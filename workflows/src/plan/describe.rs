@@ -8,6 +8,7 @@ use windlass_activities::operators::{Forecast, ForecastOperators};
 use windlass_activities::ovn_central::check::CentralReport;
 use windlass_activities::ovn_central::list;
 use windlass_activities::preflight::{Check, Preflight};
+use windlass_activities::rbac::name_workflow;
 use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_activities::update::target::{ResolveTarget, Risk, UpdateTarget};
@@ -105,9 +106,7 @@ fn reboots_nodes(sources: &PlanSources<'_>) -> bool {
 
 fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
     let preflight = &sources.draft.preflight;
-    // A check does not know which workflow runs it.
-    let roles = format!("rbac {}", sources.workflow);
-    let line = |check: &Check| check.line().replace("rbac WORKFLOW", &roles);
+    let line = |check: &Check| name_workflow(&check.line(), sources.workflow);
     let mut warnings: Vec<String> = preflight.warnings().map(line).collect();
     if let (Some(central), None) = (&sources.draft.central, preflight.blockers().next()) {
         warnings.extend(central.upgrade_advice().map(|it| format!("afterwards {it}")));

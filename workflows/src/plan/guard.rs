@@ -6,6 +6,7 @@ use windlass_activities::openshift::guard::{
 };
 use windlass_activities::openshift::pool::ReleasePool;
 use windlass_activities::openshift::round::OpenRound;
+use windlass_activities::rbac::name_workflow;
 use windlass_activities::update::control_plane::RequestUpdate;
 use windlass_engine::dry_run::ActivityRequest;
 
@@ -33,6 +34,6 @@ pub(super) fn weaker_promise(sources: &PlanSources<'_>) -> Option<String> {
         None if settings.no_enforce_pause => ("with --no-enforce-pause".to_owned(), String::new()),
         None => (format!("before {POLICIES_SINCE}"), String::new()),
     };
-    let why = why.replace("WORKFLOW", sources.workflow);
+    let why = name_workflow(&why, sources.workflow);
     Some(format!("pause: {when}, all nodes of a pool reboot if others unpause it{why}"))
 }

@@ -14,6 +14,7 @@ use windlass_activities::openshift::node_health::{
 use windlass_activities::openshift::pending::{
     AwaitNodesAtRest, FindNodesAtRest, FindPendingReboots,
 };
+use windlass_activities::text::recorded::revert_by_hand;
 use windlass_cluster::HealthCheckName;
 use windlass_engine::{Either, WorkflowError, WorkflowResult};
 
@@ -240,9 +241,10 @@ async fn pause_machine_check(
     left_by: Option<String>,
 ) -> WorkflowResult<()> {
     let key = machine_check_key(&name);
-    let text = format!(
-        "machine health check {name} is paused. To resume it by hand: oc -n \
-             openshift-machine-api annotate mhc/{name} cluster.x-k8s.io/paused-"
+    let text = revert_by_hand(
+        format!("machine health check {name} is paused"),
+        "resume it",
+        format!("oc -n openshift-machine-api annotate mhc/{name} cluster.x-k8s.io/paused-"),
     );
     let resume = ResumeHealthCheck { name: name.clone() };
     let record = || {
@@ -262,9 +264,10 @@ async fn pause_node_check(
     prior: &[String],
 ) -> WorkflowResult<()> {
     let key = node_check_key(&name);
-    let text = format!(
-        "node health check {name} is paused. To resume it by hand: oc edit nodehealthcheck \
-             {name}, and remove windlass/… from pauseRequests"
+    let text = revert_by_hand(
+        format!("node health check {name} is paused"),
+        "resume it",
+        format!("oc edit nodehealthcheck {name}, and remove windlass/… from pauseRequests"),
     );
     let resume = ResumeNodeHealthCheck { name: name.clone() };
     let record = || {

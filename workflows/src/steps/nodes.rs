@@ -3,6 +3,7 @@
 use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::openshift::cordon::{CordonNode, UncordonNode};
 use windlass_activities::openshift::evict::DrainNode;
+use windlass_activities::text::recorded::revert_with_caveat;
 use windlass_cluster::NodeName;
 use windlass_engine::{ActivityError, WorkflowError, WorkflowResult};
 
@@ -40,8 +41,10 @@ pub(crate) fn cordon_key(node: &NodeName) -> String {
 }
 
 pub(crate) fn cordon_text(node: &NodeName) -> String {
-    format!(
-        "node {node} is cordoned. To uncordon it by hand, once it is healthy: oc adm uncordon \
-         {node}"
+    revert_with_caveat(
+        format!("node {node} is cordoned"),
+        "uncordon it",
+        "once it is healthy",
+        format!("oc adm uncordon {node}"),
     )
 }

@@ -7,6 +7,9 @@ use windlass_activities::openshift::pool::{
     AwaitPool, PausePool, PoolPause, PoolState, rollout_limit,
 };
 use windlass_activities::openshift::return_pool::{PoolReturned, ReturnPool};
+use windlass_activities::text::recorded::{
+    pool_state, revert_by_hand, revert_with_caveat, with_advice,
+};
 use windlass_cluster::{PoolName, RenderedConfig};
 use windlass_engine::{WorkflowError, WorkflowResult};
 
@@ -143,9 +146,10 @@ pub(crate) fn size_refusal(failure: &WorkflowError) -> Option<String> {
 
 /// Records that a pool's `maxUnavailable` is changed, by this run or by one that is lost.
 pub(crate) fn hold_size(run: &Run, pool: &PoolName) -> WorkflowResult<()> {
-    let text = format!(
-        "maxUnavailable of pool {pool} is changed. To put it back by hand: oc edit mcp/{pool}; \
-         its annotation {CHANGED} has the earlier value"
+    let text = revert_by_hand(
+        format!("maxUnavailable of pool {pool} is changed"),
+        "put it back",
+        format!("oc edit mcp/{pool}; its annotation {CHANGED} has the earlier value"),
     );
     let back = SetMaxUnavailable { pool: pool.clone(), value: None };
     run.change_undone_by(Change::new(&size_key(pool), text, Rank::MaxUnavailable), back)
@@ -184,11 +188,13 @@ fn pause(pool: &PoolState) -> PausePool {
 
 /// These pools are unpaused, and roll until the request [`UNPAUSE`] is settled.
 pub(crate) fn name_unpause(run: &Run, pools: &[&str]) {
-    let text = format!(
-        "the unpause of {}, whose nodes update at any hour. To hold those that are not chosen \
-         yet: oc patch mcp {} --type=merge -p '{{\"spec\":{{\"paused\":true}}}}'",
-        pools.join(", "),
-        pools.join(" ")
+    let text = with_advice(
+        format!("the unpause of {}, whose nodes update at any hour", pools.join(", ")),
+        format!(
+            "hold those that are not chosen yet: oc patch mcp {} --type=merge -p \
+             '{{\"spec\":{{\"paused\":true}}}}'",
+            pools.join(" ")
+        ),
     );
     run.name_request_at_end(UNPAUSE, |run| {
         if run.patched_onward(Patch::PauseAdviceHasManager) {
@@ -249,10 +255,11 @@ pub(crate) fn pool_text(pool: &PoolState) -> String {
         None if pool.paused => " (since before this run)".to_owned(),
         None => String::new(),
     };
-    format!(
-        "pool {name} is paused{found}. To unpause it by hand, which reboots its nodes if an \
-         update is waiting: oc patch mcp/{name} --type=merge -p \
-         '{{\"spec\":{{\"paused\":false}}}}'"
+    revert_with_caveat(
+        pool_state(name, format!("is paused{found}")),
+        "unpause it",
+        "which reboots its nodes if an update is waiting",
+        format!("oc patch mcp/{name} --type=merge -p '{{\"spec\":{{\"paused\":false}}}}'"),
     )
 }
 

@@ -57,7 +57,8 @@ pub(super) async fn back_up_before(
         last().is_accepted = true;
         return Ok(());
     }
-    let took = timed_backup(run, backup, &format!("before {name}")).await?;
+    let id = format!("before-{name}");
+    let took = timed_backup(run, backup, &id, &format!("before {name}")).await?;
     let is_slow = settings.windows.is_some() && took > backup.needs();
     *last() = Taken {
         ended_at: Some(run.now()),

@@ -5,6 +5,7 @@ use windlass_activities::openshift::enforce_pause::{
     AllowUnpause, DeletePausePolicy, EnforcePause, HELD_BY, POLICIES_SINCE, POLICY,
 };
 use windlass_activities::release::{Minor, Release};
+use windlass_activities::text::recorded::revert_by_hand;
 use windlass_cluster::PoolName;
 use windlass_engine::WorkflowResult;
 
@@ -39,10 +40,13 @@ pub(super) async fn enforce_pause(
         }
         return Ok(());
     }
-    let text = format!(
-        "admission policy {POLICY} keeps pools from being unpaused. To remove it by hand: \
-             oc annotate mcp --all {HELD_BY}-; oc delete \
+    let text = revert_by_hand(
+        format!("admission policy {POLICY} keeps pools from being unpaused"),
+        "remove it",
+        format!(
+            "oc annotate mcp --all {HELD_BY}-; oc delete \
              validatingadmissionpolicybinding,validatingadmissionpolicy {POLICY}"
+        ),
     );
     let change = Change::new(&format!("admission-policy/{POLICY}"), text, Rank::PausePolicy);
     run.change_undone_by(change, DeletePausePolicy {})?;

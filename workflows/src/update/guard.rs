@@ -4,6 +4,7 @@ use windlass_activities::openshift::guard::policy::{TICKETS, VERSION};
 use windlass_activities::openshift::guard::{
     CloseHeldPools, FindGuardObstacle, GUARDED, GuardPools, HELD, LiftGuard, WatchGuard,
 };
+use windlass_activities::text::recorded::revert_with_caveat;
 use windlass_cluster::PoolName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
@@ -28,10 +29,14 @@ pub fn lifted_text(what: &str) -> String {
 }
 
 fn with_removal(state: &str) -> String {
-    format!(
-        "{state}. To remove them by hand, which lets unpaused pools roll: oc delete \
-         validatingadmissionpolicybinding,validatingadmissionpolicy {TICKETS} {VERSION}; oc \
-         annotate mcp --all {HELD}- {GUARDED}-"
+    revert_with_caveat(
+        state,
+        "remove them",
+        "which lets unpaused pools roll",
+        format!(
+            "oc delete validatingadmissionpolicybinding,validatingadmissionpolicy {TICKETS} \
+             {VERSION}; oc annotate mcp --all {HELD}- {GUARDED}-"
+        ),
     )
 }
 

@@ -78,7 +78,7 @@ impl Update<'_> {
         let release = through.last().unwrap_or(route.from);
         let verified = self.await_verified(release).await?;
         if let Some(backup) = &settings.etcd_backup {
-            back_up_etcd(run, backup, "at the end").await?;
+            back_up_etcd(run, backup, "at-the-end", "at the end").await?;
         }
         self.operators.release().await?;
         let remaining = verified.remaining.iter();

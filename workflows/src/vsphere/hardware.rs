@@ -2,6 +2,7 @@
 //! and the control plane first, and then the templates.
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::text::recorded::revert_by_hand;
 use windlass_activities::vsphere::{
     CheckHardware, FindOldVms, HardwareChecks, HardwareGoal, HardwareReport, NodeVm,
     RestoreTemplate, Template, UpgradeTemplate, VSPHERE_CHECKS,
@@ -166,10 +167,10 @@ async fn upgrade_template(
     let Template { name, vm, .. } = template;
     run.status(format!("template {name}"));
     let key = &format!("vsphere-template/{}/{}/converted", vm.vcenter, vm.id);
-    let text = &format!(
-        "template {name} on vCenter {} may be an ordinary VM. Don't start it. To convert it by \
-         hand: govc vm.markastemplate VirtualMachine:{}",
-        vm.vcenter, vm.id
+    let text = &revert_by_hand(
+        format!("template {name} on vCenter {} may be an ordinary VM. Don't start it", vm.vcenter),
+        "convert it",
+        format!("govc vm.markastemplate VirtualMachine:{}", vm.id),
     );
     let attempt = |_| async move {
         run.await_window_of::<UpgradeTemplate>(Exception::Harmless).await?;

@@ -2,6 +2,7 @@
 //! not get it is left to `vsphere-hardware`.
 
 use windlass_activities::card::{ClusterActivity, WAIT_RETRIES};
+use windlass_activities::text::recorded::revert_by_hand;
 use windlass_activities::vsphere::{
     CheckRide, FindOldVms, HardwareGoal, OldVm, ResetSchedules, ScheduleUpgrades,
 };
@@ -51,10 +52,13 @@ pub(crate) async fn schedule_hardware(
         of: format!("pool {pool}"),
         vms: old.iter().map(|it| it.vm.clone()).collect(),
     };
-    let text = format!(
-        "VMs of pool {pool} may get hardware version {} at their next restart. To reset one by \
-         hand: govc vm.change -vm.uuid UUID -scheduled-hw-upgrade-policy never",
-        goal.version
+    let text = revert_by_hand(
+        format!(
+            "VMs of pool {pool} may get hardware version {} at their next restart",
+            goal.version
+        ),
+        "reset one",
+        "govc vm.change -vm.uuid UUID -scheduled-hw-upgrade-policy never",
     );
     let key = format!("vsphere-schedule/{stage}");
     let reset = ResetSchedules(schedule.clone());

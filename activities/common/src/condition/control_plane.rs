@@ -8,7 +8,7 @@ use windlass_engine::Timestamp;
 
 use super::acceptance::not_accepted;
 use super::health::{echoes_operators, is_core};
-use super::recorded::UPDATE;
+use super::recorded::{Symptom, UPDATE};
 use super::{Concern, Reason, Verdict, operator_troubles, pool_rolled_out};
 use crate::overtaken::{OVERTAKEN, control_plane_beyond};
 use crate::release::Release;
@@ -140,8 +140,9 @@ fn progress_of(version: &ClusterVersion, release: &Release) -> Vec<Reason> {
         Some(_) => {
             let explanation =
                 progressing.map_or("no progress reported", |condition| condition.explanation());
-            reasons
-                .push(Reason::waiting(UPDATE, format!("is under way: {explanation}")).since(since));
+            reasons.push(
+                Reason::waiting(UPDATE, Symptom::InProgress.because(explanation)).since(since),
+            );
         }
         None => reasons.push(Reason::waiting(UPDATE, "is accepted but has not started")),
     }

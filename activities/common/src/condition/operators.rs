@@ -66,7 +66,7 @@ pub fn operator_faults(
     now: Timestamp,
 ) -> impl Iterator<Item = (&'static str, Reason)> {
     let faults = [
-        ("unavailable", "Available", Status::True, "is not available", UNAVAILABLE_LIMIT),
+        ("unavailable", "Available", Status::True, Symptom::Unavailable.words(), UNAVAILABLE_LIMIT),
         ("degraded", "Degraded", Status::False, Symptom::Degraded.words(), DEGRADED_LIMIT),
     ];
     faults

@@ -60,6 +60,9 @@ pub enum Symptom {
     ConfigFailed,
     Progressing,
     Degraded,
+    Unavailable,
+    /// Of the update of the control plane.
+    InProgress,
     NoAnswer,
     /// Of several nodes.
     Queued,
@@ -74,6 +77,8 @@ impl Symptom {
             Self::ConfigFailed => "cannot apply its configuration",
             Self::Progressing => "is progressing",
             Self::Degraded => "is degraded",
+            Self::Unavailable => "is not available",
+            Self::InProgress => "is under way",
             Self::NoAnswer => "does not answer",
             Self::Queued => "wait for their turn",
         }
@@ -112,6 +117,9 @@ pub const FOR_GUEST: &str = "# in the hosted cluster";
 /// Starts an error that a hosted cluster gave. Its `oc` commands are meant for that cluster.
 pub const IN_GUEST: &str = "in hosted cluster ";
 
+/// Separates the findings in the text of a verdict.
+pub const BETWEEN_FINDINGS: &str = "; ";
+
 const HELD_UP: &str = "held up for ";
 
 /// A line of a finished wait's evidence that explains a delay.
@@ -133,6 +141,7 @@ mod tests {
         assert_eq!(refusal_reason("LoadPayload"), "(LoadPayload)");
         assert_eq!(FOR_GUEST, "# in the hosted cluster");
         assert_eq!(IN_GUEST, "in hosted cluster ");
+        assert_eq!(BETWEEN_FINDINGS, "; ");
     }
 
     #[test]
@@ -147,7 +156,7 @@ mod tests {
             assert_eq!(SubjectKind::read(released), Some((kind, "a")));
         }
         assert_eq!(SubjectKind::read("nodes a, b"), None);
-        assert_eq!([API_SERVER, LOGIN], ["the API server", "the login"]);
+        assert_eq!([API_SERVER, LOGIN, UPDATE], ["the API server", "the login", "the update"]);
     }
 
     #[test]
@@ -159,6 +168,8 @@ mod tests {
             (Symptom::ConfigFailed, "cannot apply its configuration: why"),
             (Symptom::Progressing, "is progressing: why"),
             (Symptom::Degraded, "is degraded: why"),
+            (Symptom::Unavailable, "is not available: why"),
+            (Symptom::InProgress, "is under way: why"),
             (Symptom::NoAnswer, "does not answer: why"),
             (Symptom::Queued, "wait for their turn: why"),
         ] {

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::NodeName;
 use windlass_engine::Timestamp;
 
+use super::recorded::BETWEEN_FINDINGS;
 use crate::text::list;
 
 /// The result of evaluating a condition on a snapshot.
@@ -206,7 +207,9 @@ impl fmt::Display for Verdict {
         match self {
             Self::Met { evidence } => f.write_str(evidence),
             Self::Failed { message, .. } => f.write_str(message),
-            Self::NotYet { reasons } => f.write_str(&summarize_reasons(reasons).join("; ")),
+            Self::NotYet { reasons } => {
+                f.write_str(&summarize_reasons(reasons).join(BETWEEN_FINDINGS))
+            }
         }
     }
 }

@@ -4,4 +4,5 @@ pub mod bytes;
 pub mod duration;
 pub mod list;
 pub mod plural;
+pub mod recorded;
 pub mod requests;

@@ -243,12 +243,9 @@ fn followed(
             SnapshotReadiness::GiveUp(ActivityError::permanent("forbidden", error))
         }
         // The user must act; waiting indefinitely loses nothing.
-        ApiState::LoginEnded { since, error } => {
-            let what = error.strip_prefix("the login ").unwrap_or(&error);
-            SnapshotReadiness::No(
-                Reason::waiting(LOGIN, what).since(Some(since)).graded(Concern::Broken),
-            )
-        }
+        ApiState::LoginEnded { since, what } => SnapshotReadiness::No(
+            Reason::waiting(LOGIN, what).since(Some(since)).graded(Concern::Broken),
+        ),
         ApiState::Lost { since, error } if now.since(since) >= budget => {
             let minutes = budget.as_secs() / 60;
             let message =

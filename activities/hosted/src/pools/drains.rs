@@ -303,4 +303,11 @@ mod tests {
         assert_eq!(key_of_hang(line), key_of_hang(other));
         assert_eq!(key_of_hang(line).object, "PDB shop/till");
     }
+
+    /// A workflow makes these keys again at each replay.
+    #[test]
+    fn the_line_of_a_hanging_drain_is_read_as_released() {
+        let line = "pod shop/cart-1 on node a can't be evicted (PDB shop/cart); add a replica";
+        assert_eq!(key_of_hang(line), FindingKey::new(checks::DRAINS.id, "PDB shop/cart", "hangs"));
+    }
 }

@@ -163,10 +163,7 @@ impl HostServer {
             .ok_or_else(|| off("its spec.providerID is not an OpenStack server".to_owned()))?;
         let seen = ServerObservation::of(cluster, cloud, &id).await.map_err(|error| {
             let message = error.message.replace(&format!("/{id}"), "");
-            ActivityError {
-                message: message.trim_end_matches("; fix that, then retry").to_owned(),
-                ..error
-            }
+            ActivityError { message, ..error }
         })?;
         let seen = seen.ok_or_else(|| off(format!("cloud {cloud} does not have its server")))?;
         if !seen.runs() {

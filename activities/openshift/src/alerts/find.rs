@@ -12,6 +12,7 @@ use windlass_common::text::list;
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
 use super::reading::{ALERTS_PATH, PrometheusAlert, active, fired, fired_path, trusted};
+use super::recorded::new_alerts_note;
 use super::route::{RouteClient, THANOS};
 use super::settings::{AlertNote, AlertSettings};
 use super::silence::can_silence;
@@ -181,18 +182,8 @@ impl Baseline {
     fn news(&self, now: &[String], past: &[String]) -> Option<String> {
         let is_new = |subject: &&String| !self.firing.iter().flatten().any(|old| old == *subject);
         let resolved = past.iter().filter(|it| !now.contains(it)).filter(is_new);
-        let lines: Vec<String> = now
-            .iter()
-            .filter(is_new)
-            .map(|subject| format!("{subject}, firing at its end"))
-            .chain(resolved.map(|subject| format!("{subject}, resolved")))
-            .collect();
-        let how = match self.firing {
-            Some(_) => "new during",
-            None => "new or not, during",
-        };
-        let listed = list::entries(&lines, MOST_LISTED).join("; ");
-        (!lines.is_empty()).then(|| format!("{how} {}: {listed}", self.stage))
+        let firing = now.iter().filter(is_new);
+        new_alerts_note(&self.stage, self.firing.is_some(), firing, resolved, MOST_LISTED)
     }
 }
 

@@ -3,6 +3,7 @@
 mod before_hop;
 mod find;
 pub mod reading;
+pub mod recorded;
 mod route;
 mod settings;
 mod silence;

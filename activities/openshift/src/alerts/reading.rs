@@ -8,6 +8,7 @@ use windlass_cluster::http_get::HttpResponse;
 use windlass_cluster::views::nullable;
 use windlass_engine::Timestamp;
 
+use super::recorded::bracketed;
 use super::settings::{AlertSettings, WATCHDOG};
 use crate::health::trimmed;
 
@@ -165,7 +166,7 @@ impl PrometheusAlert {
     }
 
     /// `KubeNodeNotReady (warning, node worker-0)`. It identifies the alert across a drain, so it
-    /// has no pod.
+    /// has no pod. Runs compare it with recorded subjects, so its form must not change.
     pub(super) fn subject(&self) -> String {
         let severity = self.labels.get("severity").cloned();
         let whose = self.whose(&["namespace", "name", "node", "poddisruptionbudget"]);
@@ -193,10 +194,6 @@ impl PrometheusAlert {
         let pair = |key: &&str| Some(format!("{key} {}", self.labels.get(*key)?));
         keys.iter().filter_map(pair).collect()
     }
-}
-
-fn bracketed(details: &[String]) -> String {
-    if details.is_empty() { String::new() } else { format!(" ({})", details.join(", ")) }
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use windlass_cluster::http_client::{Route, Trust};
 use windlass_cluster::http_get::{HttpGet, HttpResponse};
 use windlass_cluster::views::ApiResource;
 use windlass_cluster::{BearerToken, Cluster, lease};
+use windlass_common::rbac::RBAC_COMMAND;
 use windlass_common::rbac::{Permission, READ_AUTHORITIES, within};
 
 use super::reading::refusal;
@@ -168,7 +169,7 @@ impl MonitoringService {
             return format!("{why}; the login needs `windlass rbac watch` and the role {role}");
         }
         let option = self.option;
-        format!("{why}; `windlass rbac WORKFLOW --with {option}` prints what to apply")
+        format!("{why}; `{RBAC_COMMAND} --with {option}` prints what to apply")
     }
 }
 

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
 use windlass_cluster::views::{AdmissionPolicy, AdmissionPolicyBinding};
 use windlass_common::card::{ClusterActivity, PlanState, Planning, Spread, card, minutes};
+use windlass_common::rbac::RBAC_COMMAND;
 use windlass_common::rbac::{Permission, lacking};
 use windlass_engine::{ActivityContext, ActivityError, Upkeep};
 
@@ -34,8 +35,8 @@ impl ClusterActivity for FindGuardObstacle {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
         let needed = [GuardPools::permissions(), LiftGuard::permissions()].concat();
         let lacking = lacking(cx.world(), &needed.into_iter().collect()).await?;
-        let why = "the admission policies need the roles that `windlass rbac WORKFLOW` prints";
-        Ok((!lacking.is_empty()).then(|| why.to_owned()))
+        let why = || format!("the admission policies need the roles that `{RBAC_COMMAND}` prints");
+        Ok((!lacking.is_empty()).then(why))
     }
 }
 

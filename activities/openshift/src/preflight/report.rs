@@ -5,6 +5,7 @@ use windlass_cluster::views::Pod;
 use windlass_common::check::{AcceptedFindings, BlockingFinding, Check, CheckVerdict, FindingKey};
 use windlass_common::drain::PredictedDrain;
 use windlass_common::findings::Headroom;
+use windlass_common::rbac::RBAC_COMMAND;
 use windlass_common::text::list;
 use windlass_engine::ActivityError;
 
@@ -81,15 +82,19 @@ impl CheckOutcome {
             self.evidence.clear();
         }
         if self.verdict == CheckVerdict::NotChecked {
-            self.remedy = Some(GRANT.to_owned());
+            self.remedy = Some(ask_for_roles());
         }
         self.evidence.push(format!("could not be read: {why}"));
     }
 }
 
 /// The remedy for a check with unreadable inputs.
-const GRANT: &str = "if a permission is missing, ask an administrator to run the preflight, or \
-     for the roles of `windlass rbac WORKFLOW` (see its --with)";
+fn ask_for_roles() -> String {
+    format!(
+        "if a permission is missing, ask an administrator to run the preflight, or for the roles \
+         of `{RBAC_COMMAND}` (see its --with)"
+    )
+}
 
 /// A check's findings, before the verdict.
 #[derive(Clone, Default)]
@@ -200,7 +205,9 @@ impl CheckFindings {
         };
         let remedy = match verdict {
             CheckVerdict::Pass => None,
-            CheckVerdict::NotChecked => Some(self.to_check.unwrap_or(GRANT).to_owned()),
+            CheckVerdict::NotChecked => {
+                Some(self.to_check.map_or_else(ask_for_roles, str::to_owned))
+            }
             CheckVerdict::Warn | CheckVerdict::Block => Some(remedy.to_owned()),
         };
         CheckOutcome {

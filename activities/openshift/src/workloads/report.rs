@@ -7,6 +7,7 @@ use std::ops::Not;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::NodeName;
 use windlass_common::check::FindingKey;
+use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::text::plural::count;
 use windlass_engine::Timestamp;
 
@@ -299,7 +300,7 @@ pub enum NodeFate {
 
 impl LostNode {
     pub fn key(&self) -> FindingKey {
-        FindingKey::new(NODE_CHECK, format!("node {}", self.node), "lost")
+        FindingKey::new(NODE_CHECK, SubjectKind::Node.named(&self.node), "lost")
     }
 }
 

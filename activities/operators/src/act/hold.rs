@@ -13,6 +13,7 @@ use windlass_cluster::{Cluster, Patch, UntypedObject, retry_on_conflict};
 use windlass_common::card::{ClusterActivity, Planning, card, minutes};
 use windlass_common::lasting::{LastingWrite, WriteTarget};
 use windlass_common::rbac::{Permission, READ_VERSION};
+use windlass_common::text::recorded::revert_with_caveat;
 use windlass_common::text::requests::patch_line;
 use windlass_common::undone;
 use windlass_engine::{ActivityContext, ActivityError};
@@ -94,26 +95,27 @@ impl OperatorHold {
 
     /// The change, and how to revert it by hand.
     pub fn describe(&self) -> String {
-        let by_hand = match self {
+        let caveat = match self {
+            Self::Subscription(_) | Self::Extension(_) => "which starts a pending update",
+            Self::Setting(_) => "which may restart workloads",
+        };
+        let command = match self {
             Self::Subscription(id) => format!(
-                "which starts a pending update: oc -n {} patch subscriptions.operators.coreos.com \
-                 {} --type=merge -p '{}'",
+                "oc -n {} patch subscriptions.operators.coreos.com {} --type=merge -p '{}'",
                 quote(&id.namespace),
                 quote(&id.name),
                 self.change(json!("Automatic"), None)
             ),
             Self::Extension(id) => format!(
-                "which starts a pending update: oc edit clusterextension {}; its annotation {HELD} \
-                 has the earlier version",
+                "oc edit clusterextension {}; its annotation {HELD} has the earlier version",
                 quote(&id.name)
             ),
             Self::Setting(it) => format!(
-                "which may restart workloads: oc edit {} -A; the annotation {HELD} has the earlier \
-                 value",
+                "oc edit {} -A; the annotation {HELD} has the earlier value",
                 quote(&it.resource)
             ),
         };
-        format!("{self} is held. To release it by hand, {by_hand}")
+        revert_with_caveat(format!("{self} is held"), "release it", caveat, command)
     }
 
     fn resource(&self) -> ApiResource<'_> {

@@ -12,7 +12,8 @@ use windlass_openshift::preflight::CheckIds;
 
 use super::lists::{is_known, labelled, named, set, sets_side_by_side, voter, voters};
 use super::{
-    CentralReport, CheckCentral, Leaving, LeavingServer, UNKNOWN_VERSION, repair, version,
+    CentralReport, CheckCentral, Leaving, LeavingServer, REMOVED_FIRST, UNKNOWN_VERSION, repair,
+    version,
 };
 use crate::directory::DatabaseDirectory;
 use crate::guard::{self, DisruptiveAction};
@@ -460,11 +461,10 @@ impl CentralReport {
                     .to_owned(),
             );
         } else if remove && add {
-            self.warnings.push(
-                "the old member is removed first, as the vendor documents: the cluster runs with \
-                 one member less until the new one joins"
-                    .to_owned(),
-            );
+            self.warnings.push(format!(
+                "{REMOVED_FIRST}, as the vendor documents: the cluster runs with one member less \
+                 until the new one joins"
+            ));
         } else if add && self.central.node_ips.len() % 2 == 1 {
             let after = self.central.node_ips.len() + 1;
             self.warnings.push(format!(

@@ -8,8 +8,8 @@ use windlass_common::card::{
 };
 use windlass_common::check::{AcceptedFindings, FindingKey};
 use windlass_common::condition::health::{NextStep, dead_node_key};
-use windlass_common::condition::recorded::{SubjectKind, Symptom};
-use windlass_common::condition::{Concern, Reason, Verdict};
+use windlass_common::condition::recorded::{BETWEEN_FINDINGS, SubjectKind, Symptom};
+use windlass_common::condition::{Concern, Reason, Severity, Verdict};
 use windlass_common::gone::GoneNode;
 use windlass_common::meaning::{Meaning, ObjectPart};
 use windlass_common::poll;
@@ -223,16 +223,16 @@ pub fn operator_faults_in(error: &ActivityError) -> AcceptedFindings {
     if error.code != "not-healthy" {
         return AcceptedFindings::new();
     }
-    error.message.split("; ").filter_map(operator_fault).collect()
+    error.message.split(BETWEEN_FINDINGS).filter_map(operator_fault).collect()
 }
 
 fn operator_fault(entry: &str) -> Option<FindingKey> {
-    let entry = entry.trim_start_matches("!! ").trim_start_matches("slow: ");
+    let (_, entry) = Severity::read(entry);
     let (name, what) = SubjectKind::Operator.name_in(entry)?.split_once(' ')?;
     let symptom = if Symptom::Degraded.is_in(what) {
         "degraded"
     } else {
-        what.starts_with("is not available").then_some("unavailable")?
+        Symptom::Unavailable.is_in(what).then_some("unavailable")?
     };
     Some(FindingKey::new("operators", SubjectKind::Operator.named(name), symptom))
 }
@@ -306,6 +306,19 @@ mod tests {
             assert_eq!(health.accepted.len(), 1, "{kind}");
             assert!(health.judge(&snapshot).is_met(), "{kind}");
         }
+    }
+
+    /// A workflow reads this error again at each replay.
+    #[test]
+    fn the_error_of_a_failed_wave_is_read_as_released() {
+        let released = "!! operator dns is not available: no pods; slow: operator ingress is \
+                        degraded: one pod; operator etcd is progressing: a new revision";
+        let expected = [
+            FindingKey::new("operators", "operator dns", "unavailable"),
+            FindingKey::new("operators", "operator ingress", "degraded"),
+        ];
+        let error = ActivityError::permanent("not-healthy", released);
+        assert_eq!(operator_faults_in(&error), AcceptedFindings::from(expected));
     }
 
     #[test]

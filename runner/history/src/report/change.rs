@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use windlass_activities::meaning::ReleaseStage;
+use windlass_activities::text::recorded::{split_command, without_command};
 use windlass_engine::{OpenRun, PendingRevert};
 use windlass_workflows::fate::{Fate, harm_of};
 use windlass_workflows::{UPDATE_REQUEST, is_guard, paused_pool};
@@ -119,18 +120,18 @@ pub fn headline(change: &PendingRevert) -> &str {
 
 /// The one command that reverts or finishes it by hand, if there is one.
 pub fn command(change: &PendingRevert) -> Option<&str> {
-    Some(split(&change.text).1?.1)
+    Some(split_command(&change.text).1?.1)
 }
 
 /// Describes the change: `pool infra is paused`.
 pub fn describe(change: &PendingRevert) -> String {
-    with_working_edit(split(&change.text).0) + &format::was(&change.prior)
+    with_working_edit(split_command(&change.text).0) + &format::was(&change.prior)
 }
 
 /// The same with the revert command, on its own line for copying.
 pub fn with_revert_command(change: &PendingRevert) -> Vec<String> {
     let mut lines = vec![describe(change)];
-    if let Some((how, command)) = split(&change.text).1 {
+    if let Some((how, command)) = split_command(&change.text).1 {
         let command = with_working_edit(command);
         lines.extend([format!("  {how}:"), format!("  {command}")]);
     }
@@ -168,36 +169,6 @@ pub fn age_of_pauses(run: &OpenRun) -> Option<String> {
         let at = local_time::moment(run.last_at);
         format!("this is the journal's record of {at}; `oc get mcp` shows the pools now")
     })
-}
-
-/// Workflows write `X is so. To revert it by hand, …: COMMAND`.
-const ADVICE: &str = ". To ";
-
-/// Older journals have `X is so; by hand: COMMAND`.
-const FORMER_ADVICE: &str = "; by hand";
-
-/// A change's text without its advice, which `windlass leftovers` shows when needed.
-pub fn without_command(text: &str) -> &str {
-    let starts = [ADVICE, FORMER_ADVICE].into_iter().filter_map(|mark| text.find(mark));
-    starts.min().map_or(text, |end| &text[..end])
-}
-
-fn split(text: &str) -> (&str, Option<(&str, &str)>) {
-    let parted = text
-        .split_once(ADVICE)
-        .or_else(|| text.split_once(&format!("{FORMER_ADVICE}: ")))
-        .map(|(describe, _)| describe);
-    let way = parted
-        .map(|describe| (describe, text[describe.len()..].trim_start_matches(['.', ';', ' '])));
-    // Some changes are not reverted by one command.
-    let is_command = |(how, rest): &(&str, &str)| {
-        how.contains("by hand")
-            || rest.starts_with("windlass adopt-procedure")
-            || rest.starts_with("windlass start")
-    };
-    let way =
-        way.and_then(|(describe, way)| Some((describe, way.split_once(": ").filter(is_command)?)));
-    way.map_or((text, None), |(describe, way)| (describe, Some(way)))
 }
 
 #[cfg(test)]

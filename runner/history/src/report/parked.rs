@@ -6,7 +6,7 @@ use windlass_engine::{OpenCommand, OpenRun, ParkReason};
 use windlass_workflows::is_health_check_pause;
 
 use crate::report::hints::Hints;
-use crate::report::unreplayable;
+use crate::run::recorded::without_engine_advice;
 use crate::run::recorded::{PauseCause, START_HOLD};
 
 /// One line on why a run is held after a restore of its journal. [`explain`] has the rest.
@@ -78,7 +78,7 @@ fn reason(why: &ParkReason) -> Vec<String> {
             "windlass does not repeat the step until that is clear.".to_owned(),
         ],
         ParkReason::Nondeterminism { message } | ParkReason::Unsupported { message } => {
-            vec![unreplayable::cause(message).to_owned()]
+            vec![without_engine_advice(message).to_owned()]
         }
     }
 }

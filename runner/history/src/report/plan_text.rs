@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 use windlass_activities::check::{LOCK, is_line_of};
 use windlass_activities::operators::ForecastRow;
 use windlass_activities::parse::in_natural_order;
+use windlass_activities::text::recorded::{is_about_pool, without_command};
 use windlass_engine::{Effect, RunId};
 use windlass_workflows::plan::Outline;
 use windlass_workflows::{PlacedStep, Plan, PlannedStep};
 
 use crate::local_time;
-use crate::report::change::without_command;
 use crate::report::format::{self, PushLine as _};
 use crate::report::hints::Hints;
 use crate::report::plan::{IRREVERSIBLE, WARNING, warnings};
@@ -179,7 +179,7 @@ fn draw_temporary_changes(text: &mut String, plan: &Plan, layout: Layout) {
 }
 
 fn draw_early_end(text: &mut String, plan: &Plan) {
-    if plan.restores.iter().any(|change| change.starts_with("pool ")) {
+    if plan.restores.iter().any(|change| is_about_pool(change)) {
         text.line("  If the run ends early, pools whose nodes would reboot stay paused.");
     }
 }

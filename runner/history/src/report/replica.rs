@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use windlass_engine::Timestamp;
 
 use crate::report::format;
-use crate::run::recorded::replica_in;
+use crate::run::recorded::{cluster_replica_in, replica_in};
 use crate::run::replica::{ReplicaStatus, UNKNOWN_REPLICA};
 
 /// A one-line summary.
@@ -28,12 +28,10 @@ pub fn text(status: &ReplicaStatus, now: Timestamp) -> String {
 
 /// Where an adopted run came from. Its record calls a replica by its former name.
 pub fn origin(recorded: &str) -> String {
-    match replica_in(recorded) {
-        Some(place) => match place.strip_prefix("cluster of ") {
-            Some(journal) => format!("the cluster's replica of {journal}"),
-            None => format!("replica {place}"),
-        },
-        None => recorded.to_owned(),
+    match (cluster_replica_in(recorded), replica_in(recorded)) {
+        (Some(journal), _) => format!("the cluster's replica of journal {journal}"),
+        (None, Some(place)) => format!("replica {place}"),
+        (None, None) => recorded.to_owned(),
     }
 }
 

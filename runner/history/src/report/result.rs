@@ -1,6 +1,7 @@
 //! Turns a workflow's machine-readable result into a sentence.
 
 use serde_json::Value;
+use windlass_activities::alerts::recorded::{STILL_FIRING, after_new_during};
 use windlass_activities::openshift::workloads::LeftOutage;
 use windlass_cluster::shell;
 use windlass_engine::view::RunView;
@@ -10,7 +11,9 @@ use windlass_workflows::hosted::etcd_replace::EtcdMemberReplaced;
 
 use super::repeat;
 use crate::run::fleet_input::fleet_input;
-use crate::run::recorded::{after_cancelled, cluster_left_out, why_left_out};
+use crate::run::recorded::{
+    after_cancelled, cluster_left_out, release_in_former_result, why_left_out,
+};
 
 /// How a run has ended, with the name of that row: its result, its error, or the notes of a cancel.
 pub fn end_row(run: &OpenRun) -> Option<(&'static str, String)> {
@@ -90,9 +93,10 @@ pub fn work_done(output: &Json) -> Option<String> {
 pub fn release_reached(output: &Json) -> Option<String> {
     let report = output.to_value();
     match report.get("summary").unwrap_or(&report).as_str() {
-        // Some outputs hold only a sentence, such as `4.16.11 to 4.18.5`.
-        Some(text) => Some(text.rsplit_once(" to ")?.1.to_owned()),
-        None => last_release(&report),
+        Some(sentence) if report.get("through").is_none() => {
+            release_in_former_result(sentence).map(str::to_owned)
+        }
+        Some(_) | None => last_release(&report),
     }
 }
 
@@ -126,9 +130,9 @@ pub fn interference(run: &OpenRun) -> Vec<String> {
 /// What the alerts did during a completed run, line by line.
 pub fn alerts(run: &OpenRun) -> Vec<String> {
     let lines = reported(run, &["alerts"]).into_iter();
-    let line = |what: String| match what.strip_prefix("new during ") {
+    let line = |what: String| match after_new_during(&what) {
         Some(news) => format!("for information, alerts that began during {news}")
-            .replace(", firing at its end", ", firing when that step ended"),
+            .replace(STILL_FIRING, ", firing when that step ended"),
         None => format!("alerts: {what}"),
     };
     lines.map(line).collect()
@@ -203,5 +207,18 @@ mod tests {
         check(json!({"replaced": true, "evidence": []}), None);
         check(json!({"waves": []}), None);
         check(json!(null), None);
+    }
+
+    #[test]
+    fn the_release_reached_does_not_depend_on_the_summary_of_a_report() {
+        for (report, release) in [
+            (json!({"through": [{"version": "4.18.5"}]}), Some("4.18.5")),
+            (json!({"summary": "applied the change to worker", "through": []}), None),
+            (json!("4.16.11 to 4.18.5"), Some("4.18.5")),
+            (json!({"summary": "4.16.11 to 4.18.5"}), Some("4.18.5")),
+        ] {
+            let reached = release_reached(&Json::of(&report).unwrap());
+            assert_eq!(reached.as_deref(), release, "{report}");
+        }
     }
 }

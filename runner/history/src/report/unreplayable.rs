@@ -15,11 +15,6 @@ pub fn is_parked(run: &OpenRun) -> bool {
     matches!(run.parked, Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. }))
 }
 
-/// The engine's message without its advice, which is for the author of a workflow.
-pub fn cause(message: &str) -> &str {
-    message.split_once("\n  next:").map_or(message, |it| it.0)
-}
-
 /// The build that drove the run last.
 pub(super) fn last_build(run: &RunModel) -> &str {
     let view = &run.view;

@@ -5,6 +5,7 @@ use windlass_activities::hosted::etcd::restore::{
 };
 use windlass_activities::hosted::etcd::{AwaitEtcdHealthy, EtcdFile};
 use windlass_activities::hosted::scale::AwaitPlaneStopped;
+use windlass_activities::text::recorded::{revert_by_hand, with_advice};
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::{Restore, etcd, writers};
@@ -85,10 +86,10 @@ impl Restore {
         }
         let members = self.report.volumes.members.iter();
         let pods: Vec<String> = members.map(|member| volume_pod_name(member)).collect();
-        let text = format!(
-            "pods of this run mount the etcd volumes. To delete them by hand: {} delete pod {}",
-            self.run.cluster.oc(),
-            pods.join(" ")
+        let text = revert_by_hand(
+            "pods of this run mount the etcd volumes",
+            "delete them",
+            format!("{} delete pod {}", self.run.cluster.oc(), pods.join(" ")),
         );
         let key = format!("etcd-volume-pods/{}", self.run.cluster);
         let this = self.clone();
@@ -108,9 +109,9 @@ impl Restore {
 
     pub(super) fn record_data(&self, member: &str) -> WorkflowResult<()> {
         let key = format!("unfinished/etcd-data/{}/{member}", self.run.cluster);
-        let text = format!(
-            "the old data of {member} {MAY_BE_MOVED} /var/lib/data.RUN on its volume. To put it \
-             back, see \"Directories on a volume\" in docs/workflows/hosted-etcd.md"
+        let text = with_advice(
+            format!("the old data of {member} {MAY_BE_MOVED} /var/lib/data.RUN on its volume"),
+            "put it back, see \"Directories on a volume\" in docs/workflows/hosted-etcd.md",
         );
         let gate = format!("revert-{member}");
         let revert =

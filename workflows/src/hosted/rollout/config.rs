@@ -5,6 +5,7 @@ use windlass_activities::hosted::config::{
     PoolConfig, SetPoolConfig,
 };
 use windlass_activities::hosted::health::AwaitHostedHealthy;
+use windlass_activities::text::recorded::revert_with_caveat;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::PoolRollout;
@@ -90,10 +91,14 @@ impl PoolRollout<'_> {
             let back = set.reverse();
             let name = &config.name;
             let key = format!("hosted/{cluster}/node-pool/{name}/config");
-            let text = format!(
-                "node pool {name} of {cluster} has its new ConfigMaps, unless it starts to roll. \
-                 To put the old ones back by hand, while it is paused: {}",
-                back.command()
+            let text = revert_with_caveat(
+                format!(
+                    "node pool {name} of {cluster} has its new ConfigMaps, unless it starts to \
+                     roll"
+                ),
+                "put the old ones back",
+                "while it is paused",
+                back.command(),
             );
             let change = Change::new(&key, text, Rank::PoolConfig).with_prior(&config.from);
             let old = config.reverse();

@@ -4,6 +4,7 @@ use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::pools::{
     AwaitPoolsPaused, HeldPool, HoldNodePool, UnpauseUnchangedPool,
 };
+use windlass_activities::text::recorded::revert_with_caveat;
 use windlass_engine::WorkflowResult;
 
 use super::PoolRollout;
@@ -26,10 +27,11 @@ pub(crate) fn record_hold(run: &Run, cluster: &HostedRef, pool: &HeldPool) -> Wo
     } else {
         "Once the control plane has another release, it stays so until it is updated too"
     };
-    let text = format!(
-        "node pool {name} of {cluster} is paused. {how_long}. To unpause it by hand, which then \
-         rolls its nodes: {}",
-        pool.unpause_command(cluster)
+    let text = revert_with_caveat(
+        format!("node pool {name} of {cluster} is paused. {how_long}"),
+        "unpause it",
+        "which then rolls its nodes",
+        pool.unpause_command(cluster),
     );
     let change = Change::new(&hold_key(cluster, pool), text, Rank::HostedPause);
     let unpause = UnpauseUnchangedPool { cluster: cluster.clone(), pool: pool.clone() };

@@ -14,6 +14,7 @@ use windlass_activities::network::reboot::{CheckLogins, CheckServers, RebootMeth
 use windlass_activities::network::recheck::MigrationStage;
 use windlass_activities::network::tunnels::CheckTunnels;
 use windlass_activities::preflight::AcceptChecks as _;
+use windlass_activities::text::recorded::revert_with_caveat;
 use windlass_engine::{RetryPolicy, WorkflowError, WorkflowResult};
 
 use super::{Migration, count_nodes};
@@ -119,7 +120,8 @@ impl Migration<'_> {
     pub(crate) async fn take_or_confirm_etcd_backup(&self) -> WorkflowResult<()> {
         if let Some(settings) = &self.input.etcd_backup {
             check_backup(self.run, Some(settings)).await?;
-            back_up_etcd(self.run, settings, "before the migration").await?;
+            back_up_etcd(self.run, settings, "before-the-migration", "before the migration")
+                .await?;
             self.seen().etcd_backup = Some((self.run.now(), 0));
             return Ok(());
         }
@@ -208,10 +210,14 @@ impl Migration<'_> {
         self.resize_pools().await?;
         run.status("cancelling the earlier migration");
         let pools = self.list_pools().await?;
-        let text = format!(
-            "the end of the earlier migration may be requested, and reboots its nodes. To withdraw it \
-             by hand, only while network.config has a status.migration: oc patch network.operator \
-             cluster --type=merge -p '{{\"spec\":{{\"migration\":{{\"networkType\":\"{leftover}\"}}}}}}'"
+        let text = revert_with_caveat(
+            "the end of the earlier migration may be requested, and reboots its nodes",
+            "withdraw it",
+            "only while network.config has a status.migration",
+            format!(
+                "oc patch network.operator cluster --type=merge -p \
+                 '{{\"spec\":{{\"migration\":{{\"networkType\":\"{leftover}\"}}}}}}'"
+            ),
         );
         run.name_request("end-migration", text)?;
         let end = run.step(end).or_ask("end-leftover");

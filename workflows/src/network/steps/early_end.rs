@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use windlass_activities::network::reboot::AwaitReboots;
+use windlass_activities::text::recorded::with_advice;
 use windlass_engine::WorkflowResult;
 
 use super::Migration;
@@ -32,10 +33,9 @@ pub(crate) enum Unfinished {
 impl Migration<'_> {
     /// Records the migration as pending until it ends.
     pub(crate) fn record_unfinished(&self) -> WorkflowResult<()> {
-        let text = format!(
-            "the migration of the network to {} is not finished. To continue: {}",
-            self.to,
-            self.adopt_command()
+        let text = with_advice(
+            format!("the migration of the network to {} is not finished", self.to),
+            format!("continue: {}", self.adopt_command()),
         );
         self.seen().is_recorded = true;
         self.run.hold(UNFINISHED_KEY, text, &self.from)

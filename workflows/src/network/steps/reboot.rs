@@ -12,6 +12,7 @@ use windlass_activities::network::reboot::{
     ReadServers, RebootMethod, RebootServer,
 };
 use windlass_activities::network::stranded::AwaitPods;
+use windlass_activities::text::recorded::revert_with_caveat;
 use windlass_cluster::hosts::HostAccess;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
@@ -184,11 +185,14 @@ impl Migration<'_> {
         starts: Option<&Clearance<'_>>,
     ) -> WorkflowResult<()> {
         let run = self.run;
-        let text = format!(
-            "a host may have a timer that reboots it. To withdraw it by hand, only on a node that \
-             has rebooted since the switch: oc debug node/NODE -- chroot /host systemctl stop \
-             windlass-reboot-{}-NODE.timer",
-            run.run_id()
+        let text = revert_with_caveat(
+            "a host may have a timer that reboots it",
+            "withdraw it",
+            "only on a node that has rebooted since the switch",
+            format!(
+                "oc debug node/NODE -- chroot /host systemctl stop windlass-reboot-{}-NODE.timer",
+                run.run_id()
+            ),
         );
         run.name_request("reboots", text)?;
         let count = u32::try_from(boots.all().count()).unwrap_or(u32::MAX);

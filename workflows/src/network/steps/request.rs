@@ -5,6 +5,7 @@ use windlass_activities::network::operator::AwaitNetworkOperator;
 use windlass_activities::network::withdraw::WithdrawMigration;
 use windlass_activities::openshift::pool::PoolState;
 use windlass_activities::overtaken::OVERTAKEN;
+use windlass_activities::text::recorded::revert_with_caveat;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::Migration;
@@ -15,9 +16,15 @@ use crate::run::{Change, Clearance, Rank, Reverted, Run};
 
 const REQUEST: &str = "unfinished/request/migration";
 
-pub(super) const BY_HAND: &str = "To withdraw it by hand, only while network.config has no \
-     status.migration: oc patch network.operator cluster --type=merge -p \
-     '{\"spec\":{\"migration\":null}}'";
+/// The text of a request for a migration, with the command that withdraws it.
+pub(super) fn request_text(state: &str) -> String {
+    revert_with_caveat(
+        state,
+        "withdraw it",
+        "only while network.config has no status.migration",
+        "oc patch network.operator cluster --type=merge -p '{\"spec\":{\"migration\":null}}'",
+    )
+}
 
 impl Migration<'_> {
     /// Requests the migration, and waits for its acceptance. Returns false without that wait in a
@@ -34,9 +41,9 @@ impl Migration<'_> {
         }
         let mut asked = 0;
         loop {
-            let text = format!(
-                "the migration to {to} may be requested, and reboots every node. {BY_HAND}"
-            );
+            let text = request_text(&format!(
+                "the migration to {to} may be requested, and reboots every node"
+            ));
             run.change(Change::new(REQUEST, text, Rank::Request), move |run| async move {
                 withdraw(&run, WithdrawMigration { from, to }).await.map(|_| Reverted::Done)
             })?;
@@ -83,10 +90,10 @@ async fn withdraw(run: &Run, withdrawal: WithdrawMigration) -> WorkflowResult<bo
             Ok(is_withdrawn)
         }
         Err(WorkflowError::Activity { error, .. }) => {
-            let text = format!(
+            let text = request_text(&format!(
                 "the migration to {to} could not be withdrawn, and may reboot every node at any \
-                 time: {error}. {BY_HAND}"
-            );
+                 time: {error}"
+            ));
             run.settle(REQUEST);
             run.hold(REQUEST, &text, &())?;
             Err(WorkflowError::Failed(text))

@@ -10,10 +10,11 @@ use windlass_activities::network::nodes::FindNodesReady;
 use windlass_activities::network::operator::POOL_NOT_PAUSED;
 use windlass_activities::openshift::pool::{PausePool, PoolState, ReleasePool};
 use windlass_activities::overtaken::OVERTAKEN;
+use windlass_activities::text::recorded::{pool_state, with_advice};
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
 use super::prepare::PREPARE_GATE;
-use super::request::BY_HAND;
+use super::request::request_text;
 use super::{Migration, count_nodes};
 use crate::network::UNFINISHED_KEY;
 use crate::patch::Patch;
@@ -43,7 +44,7 @@ impl Migration<'_> {
         keep_paused(run, &pools).await?;
         self.record_unfinished()?;
         leave_pools_on_early_end(run);
-        let text = format!("the rollback may be requested, and only the pauses hold it. {BY_HAND}");
+        let text = request_text("the rollback may be requested, and only the pauses hold it");
         run.name_request("rollback", text)?;
         let requested = run.step(self.request()).await;
         if let Err(WorkflowError::Activity { error, .. }) = &requested
@@ -164,9 +165,10 @@ impl Migration<'_> {
 /// Pauses pools, including the control plane's, and keeps them paused.
 async fn keep_paused(run: &Run, pools: &[PoolState]) -> WorkflowResult<()> {
     for PoolState { name, paused, .. } in pools {
-        let text = format!(
-            "pool {name} is paused. To continue (unpaused before the switch, its nodes lose their \
-             network): windlass adopt-procedure ovn-to-sdn"
+        let text = with_advice(
+            pool_state(name, "is paused"),
+            "continue (unpaused before the switch, its nodes lose their network): windlass \
+             adopt-procedure ovn-to-sdn",
         );
         hold_pool(run, name, text, *paused)?;
         let pause = PausePool { pool: name.clone(), even_required: true };

@@ -16,8 +16,7 @@ use crate::report::rows::activities::{activity_of, is_key_change};
 use crate::report::{backups, change, result, worse};
 use crate::run::labels;
 use crate::run::note::Note;
-use crate::run::recorded::{before_all_advice, replica_in, split_continuation};
-use crate::run::replica::IN_CLUSTER;
+use crate::run::recorded::{before_all_advice, cluster_replica_in, split_continuation};
 use crate::run::worse::WorseLog;
 
 /// `completed on Thu 6 Nov 2025 23:58: 4.16.21 to 4.18.5`
@@ -107,10 +106,11 @@ fn own_objects(records: &[Record]) -> Vec<String> {
     )];
     for record in records {
         if let Event::RunAdopted { from, .. } = &record.event
-            && let Some(of_journal) = replica_in(from).and_then(|it| it.strip_prefix(IN_CLUSTER))
+            && let Some(journal) = cluster_replica_in(from)
         {
             items.push(format!(
-                "From before the takeover: the Secrets in that namespace with the replica{of_journal}."
+                "From before the takeover: the Secrets in that namespace with the replica of \
+                 journal {journal}."
             ));
         }
     }

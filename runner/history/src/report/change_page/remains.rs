@@ -58,10 +58,8 @@ impl LastingWrites {
     pub(super) fn of(requests: &[RecordedRequest]) -> Self {
         let mut remains = Self::default();
         for RecordedRequest { request, step, .. } in requests {
-            let is_gone = request.method == "DELETE" && request.answer == "refused: 404";
-            if request.answer.starts_with("refused") && !is_gone
-                || request.target.contains("dryRun")
-            {
+            let is_gone = request.method == "DELETE" && request.refusal() == Some(404);
+            if request.refusal().is_some() && !is_gone || request.target.contains("dryRun") {
                 continue;
             }
             match api_path(&request.target) {

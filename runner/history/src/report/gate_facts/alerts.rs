@@ -1,5 +1,6 @@
 //! The alerts that a run saw last. It reads them only before and after a disruption.
 
+use windlass_activities::alerts::recorded::{alert_name, is_critical_alert, resolved_alerts};
 use windlass_activities::alerts::{
     AlertSettings, AlertsSeen, FindAlerts, FindBlockingAlerts, FindNewAlerts, NOT_CHECKED,
     Objection,
@@ -14,7 +15,6 @@ use super::GateFact;
 use crate::report::format;
 use crate::report::rows::activities::activity_of;
 use crate::run::model::RunModel;
-use crate::run::recorded::{alert_name, is_critical_alert, resolved_alerts};
 
 const TOPIC: &str = "alerts";
 

@@ -2,7 +2,7 @@
 
 use windlass_engine::{OpenRun, ParkReason};
 
-use crate::report::unreplayable;
+use crate::run::recorded::without_engine_advice;
 
 /// One line on why a run starts no new steps, if so.
 pub fn suspension_reason(run: &OpenRun) -> Option<String> {
@@ -29,7 +29,7 @@ pub fn park_reason(why: &ParkReason) -> String {
             format!("unknown whether this took effect: {summary} ({evidence})")
         }
         ParkReason::Nondeterminism { message } | ParkReason::Unsupported { message } => {
-            unreplayable::cause(message).to_owned()
+            without_engine_advice(message).to_owned()
         }
     }
 }

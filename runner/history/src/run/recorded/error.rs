@@ -1,6 +1,7 @@
 //! Errors that arrive as text: those of runs, activities, replicas and the cluster, and obstacles.
 
 use windlass_cluster::replica::PERMISSION_MISSING;
+use windlass_engine::ADVICE_MARK;
 use windlass_workflows::recorded::says_how_to_continue;
 
 const BEFORE_ADVICE: &str = "; ";
@@ -16,6 +17,12 @@ pub fn split_advice(text: &str) -> (&str, Option<&str>) {
 /// The fault alone, for a text that may give several pieces of advice.
 pub fn before_all_advice(text: &str) -> &str {
     text.split_once(BEFORE_ADVICE).map_or(text, |(fault, _)| fault)
+}
+
+/// Why a build can't replay a run, without the engine's advice, which is for the author of a
+/// workflow.
+pub fn without_engine_advice(message: &str) -> &str {
+    message.split_once(ADVICE_MARK).map_or(message, |(cause, _)| cause)
 }
 
 /// Whether a replica's error says that the login's role does not allow it.
@@ -51,6 +58,7 @@ mod tests {
         assert_eq!(split_advice("a; b; retry"), ("a; b", Some("retry")));
         assert_eq!(split_advice("a;b"), ("a;b", None));
         assert_eq!(before_all_advice("a; b; retry"), "a");
+        assert_eq!(without_engine_advice("a\n  differs:  b\n  next:     c"), "a\n  differs:  b");
         assert!(is_permission_missing("permission missing: list secrets; ask for it"));
         assert!(!is_permission_missing("it does not answer"));
     }

@@ -29,11 +29,9 @@ pub use end::{
 };
 pub use error::{
     PLAIN_CANCEL, before_all_advice, is_permission_missing, split_advice, split_continuation,
+    without_engine_advice,
 };
-pub(crate) use findings::{
-    alert_name, is_about_whole_hop, is_critical_alert, leaves_member_short, resolved_alerts,
-    says_pool_by_pool,
-};
+pub(crate) use findings::{is_about_whole_hop, leaves_member_short, says_pool_by_pool};
 pub use id::{is_fleet_child, marked_held, starts_held};
 pub use obstacle::{JOURNAL_AT, ObstacleKind, SILENT_RUNNER, is_ended_login};
 pub(crate) use overtaken::changed_clause;
@@ -49,4 +47,5 @@ pub use texts::{
     FILE_CHANGED, adopted_from, cluster_left_out, handed_over, is_pause_to_replace, left_out,
     replica_in, why_left_out,
 };
+pub(crate) use texts::{cluster_replica_in, release_in_former_result};
 pub use timer::is_renewed;

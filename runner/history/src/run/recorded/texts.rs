@@ -4,17 +4,32 @@ use std::fmt::Display;
 
 use windlass_engine::Pause;
 
+use crate::run::replica::IN_CLUSTER;
+
 /// A replica's former name. It tells an adoption from a move between journals.
 const REPLICA: &str = "mirror ";
 
+const OF_JOURNAL: &str = " of journal ";
+
 /// The origin of a run that is adopted from a replica.
 pub fn adopted_from(replica: impl Display, journal: impl Display) -> String {
-    format!("{REPLICA}{replica} of journal {journal}")
+    format!("{REPLICA}{replica}{OF_JOURNAL}{journal}")
 }
 
 /// The replica and its journal; `None` for the origin of a run that has moved.
 pub fn replica_in(origin: &str) -> Option<&str> {
     origin.strip_prefix(REPLICA)
+}
+
+/// The journal, if the run was adopted from the replica in its cluster.
+pub(crate) fn cluster_replica_in(origin: &str) -> Option<&str> {
+    replica_in(origin)?.strip_prefix(IN_CLUSTER)?.strip_prefix(OF_JOURNAL)
+}
+
+/// The release that an update has reached, if an early build recorded its result only as a
+/// sentence: `4.16.11 to 4.18.5`.
+pub(crate) fn release_in_former_result(sentence: &str) -> Option<&str> {
+    Some(sentence.rsplit_once(" to ")?.1)
 }
 
 const HANDED_OVER: &str = "handed over to a new fleet: ";
@@ -60,6 +75,10 @@ mod tests {
     fn texts_are_read_as_released() {
         assert_eq!(adopted_from("/a", 1), "mirror /a of journal 1");
         assert_eq!(replica_in(&adopted_from("/a", 1)), Some("/a of journal 1"));
+        assert_eq!(adopted_from(IN_CLUSTER, 1), "mirror cluster of journal 1");
+        assert_eq!(cluster_replica_in("mirror cluster of journal 1"), Some("1"));
+        assert_eq!(cluster_replica_in(&adopted_from("clusters/a", 1)), None);
+        assert_eq!(release_in_former_result("4.16.11 to 4.18.5"), Some("4.18.5"));
         assert_eq!(handed_over("why"), "handed over to a new fleet: why");
         assert!(is_hand_over(&handed_over("why")) && !is_hand_over("why"));
         assert_eq!(left_out("a", "why"), "a is left out: why");

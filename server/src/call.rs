@@ -1,45 +1,21 @@
-//! An HTTP request that has passed the guards, and its reply.
+//! The fields of a query string or a form.
 
-use std::sync::Arc;
-
-use bytes::Bytes;
+use axum::Form;
+use axum::extract::rejection::FormRejection;
+use axum::extract::{FromRequest, Request};
+use http::HeaderValue;
 use http::header::CONTENT_TYPE;
-use http::{HeaderValue, Method, Response, StatusCode};
+use serde::{Deserialize, Deserializer};
 use windlass_runner::Failure;
 
-use crate::access::Caller;
-
-pub(crate) const JSON: &str = "application/json";
-pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
-
-#[derive(Clone)]
-pub(crate) struct HttpCall {
-    pub(crate) method: Method,
-    /// The decoded segments of the path; empty for `/`.
-    pub(crate) path: Vec<String>,
-    pub(crate) query: Params,
-    pub(crate) body: Bytes,
-    pub(crate) caller: Arc<Caller>,
-}
-
-impl HttpCall {
-    pub(crate) fn segments(&self) -> Vec<&str> {
-        self.path.iter().map(String::as_str).collect()
-    }
-}
-
-/// A query string or a form.
+/// The fields in their order, including repeated ones.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Params(Vec<(String, String)>);
 
-impl Params {
-    /// A browser sends each line break of a text area with a carriage return.
-    pub(crate) fn parse(encoded: &[u8]) -> Self {
-        form_urlencoded::parse(encoded)
-            .map(|(name, value)| (name.into_owned(), value.replace("\r\n", "\n")))
-            .collect()
-    }
+/// Like axum's `Form`, but accepts a body with any content type, or with none.
+pub(crate) struct FormFields(pub(crate) Params);
 
+impl Params {
     /// This value comes before any other of its name.
     pub(crate) fn with(mut self, name: &str, value: &str) -> Self {
         self.0.insert(0, (name.to_owned(), value.to_owned()));
@@ -80,12 +56,21 @@ impl FromIterator<(String, String)> for Params {
     }
 }
 
-pub(crate) type HttpReply = Response<Bytes>;
+impl<'de> Deserialize<'de> for Params {
+    /// A browser sends each line break of a text area with a carriage return, which this removes.
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let fields = Vec::<(String, String)>::deserialize(deserializer)?;
+        Ok(fields.into_iter().map(|(name, value)| (name, value.replace("\r\n", "\n"))).collect())
+    }
+}
 
-pub(crate) fn reply(status: StatusCode, media: &'static str, body: impl Into<Bytes>) -> HttpReply {
-    let mut reply = Response::new(body.into());
-    *reply.status_mut() = status;
-    let headers = reply.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static(media));
-    reply
+impl FromRequest<()> for FormFields {
+    type Rejection = FormRejection;
+
+    async fn from_request(mut request: Request, state: &()) -> Result<Self, FormRejection> {
+        let media = HeaderValue::from_static("application/x-www-form-urlencoded");
+        request.headers_mut().insert(CONTENT_TYPE, media);
+        let Form(fields) = Form::from_request(request, state).await?;
+        Ok(Self(fields))
+    }
 }

@@ -3,14 +3,12 @@
 use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::pin;
-use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use futures::future::try_join_all;
 use secrecy::ExposeSecret as _;
 use tokio::sync::{Notify, oneshot, watch};
-use tokio::task::LocalSet;
 use windlass_engine::WorkerHandle;
 use windlass_engine::journal::LockOwner;
 use windlass_history::report::unfinished::work_before_exit;
@@ -139,7 +137,7 @@ impl BoundServer {
     fn run_to_end(self, worker: ServedWorker) -> Result<(), Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| cannot_start(&error))?;
-        let outcome = LocalSet::new().block_on(&runtime, self.run(worker));
+        let outcome = runtime.block_on(self.run(worker));
         // A name lookup that hangs must not block the exit.
         runtime.shutdown_background();
         outcome
@@ -156,7 +154,7 @@ impl BoundServer {
         let metrics = worker.metrics;
         let site =
             Site::new(tracker.clone(), metrics.clone(), self.credentials, self.url, stopping);
-        let site = Rc::new(site);
+        let site = Arc::new(site);
         let notifying = notify::run(
             tracker.clone(),
             worker.targets,

@@ -65,6 +65,7 @@ const REFRESHES: usize = 64;
 pub type LogSink = Box<dyn Fn(&str) + Send + Sync>;
 
 /// Shows only the runs that its caller may see.
+#[derive(Clone)]
 pub(crate) struct Tracker {
     shared: Arc<TrackerState>,
     caller: Arc<Caller>,

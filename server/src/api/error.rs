@@ -1,11 +1,13 @@
 //! A request that failed, as JSON or as text.
 
+use axum::response::{IntoResponse, Response};
 use http::StatusCode;
+use http::header::CONTENT_TYPE;
 use serde_json::json;
 use windlass_engine::secrets::scrub;
 use windlass_runner::{Failure, FailureClass};
 
-use crate::call::{HttpReply, JSON, TEXT, reply};
+pub(crate) const JSON: &str = "application/json";
 
 pub(crate) struct HttpError {
     pub(crate) status: StatusCode,
@@ -18,14 +20,24 @@ impl HttpError {
         Self { status, message: scrub(message).into_owned(), next: scrub(next).into_owned() }
     }
 
-    pub(crate) fn json(&self) -> HttpReply {
-        let body = json!({"message": self.message, "next": self.next});
-        reply(self.status, JSON, format!("{body}\n"))
+    /// The error as JSON for a path of the API, and as text for any other.
+    pub(crate) fn for_path(&self, path: &str) -> Response {
+        if path.starts_with("/api/") { self.json() } else { self.text() }
     }
 
-    pub(crate) fn text(&self) -> HttpReply {
-        let body = format!("error: {}\nnext: {}\n", self.message, self.next);
-        reply(self.status, TEXT, body)
+    fn json(&self) -> Response {
+        let body = json!({"message": self.message, "next": self.next});
+        (self.status, [(CONTENT_TYPE, JSON)], format!("{body}\n")).into_response()
+    }
+
+    pub(crate) fn text(&self) -> Response {
+        (self.status, format!("error: {}\nnext: {}\n", self.message, self.next)).into_response()
+    }
+}
+
+impl IntoResponse for HttpError {
+    fn into_response(self) -> Response {
+        self.json()
     }
 }
 

@@ -1,49 +1,61 @@
-//! The routes of the maintenance files.
+//! The handlers for the maintenance files.
 
 use std::time::Duration;
 
-use http::{Method, StatusCode};
+use axum::Extension;
+use axum::body::Bytes;
+use axum::extract::Path;
+use http::StatusCode;
 use serde_json::{Value, json};
 use windlass_history::report::format;
 use windlass_runner::Failure;
 
-use super::routes::{ApiResult, fields, json, no_route, only};
-use crate::call::HttpCall;
+use super::routes::{ApiResult, fields, json};
 use crate::files::{self, FileView, PlanConsent};
 use crate::tracker::Tracker;
 
 /// Proxies commonly give up after 30 seconds.
 const WAIT: Duration = Duration::from_secs(20);
 
-pub(super) async fn route(tracker: &Tracker, call: &HttpCall, path: &[&str]) -> ApiResult {
-    match (call.method == Method::POST, path) {
-        // `GET /api/v1/files` lists the maintenance files.
-        (false, []) => {
-            let files = files::list(tracker).await?;
-            json(&files.iter().map(summary).collect::<Vec<_>>())
-        }
-        // `GET /api/v1/files/FILE` has one file, with its plan.
-        (false, [id]) => json(&object(tracker, &files::find(tracker, id).await?)),
-        // `POST /api/v1/files/FILE/plan` plans the file, and answers like `GET`.
-        // `POST /api/v1/files/FILE/start` acts like `windlass apply --digest`. It takes `digest`,
-        // `reason` and `leave_out_blocked`.
-        (true, [id, action @ ("plan" | "start")]) => act(tracker, call, id, action).await,
-        (true, [] | [_]) => Ok(only("GET")),
-        (false, [_, "plan" | "start"]) => Ok(only("POST")),
-        _ => Err(no_route(call)),
-    }
+pub(super) async fn list(Extension(tracker): Extension<Tracker>) -> ApiResult {
+    let files = files::list(&tracker).await?;
+    json(&files.iter().map(summary).collect::<Vec<_>>())
 }
 
-async fn act(tracker: &Tracker, call: &HttpCall, id: &str, action: &str) -> ApiResult {
-    let view = files::find(tracker, id).await?;
-    let consent = if action == "start" {
-        let given = fields(&call.body, &PlanConsent::FIELDS)?;
-        Some(PlanConsent::read(&given, &view.file)?)
-    } else {
-        fields(&call.body, &[])?;
-        None
-    };
-    let Some(outcome) = files::submit(tracker, &view, consent, WAIT).await? else {
+pub(super) async fn one(
+    Extension(tracker): Extension<Tracker>,
+    Path(id): Path<String>,
+) -> ApiResult {
+    json(&object(&tracker, &files::find(&tracker, &id).await?))
+}
+
+pub(super) async fn plan(
+    Extension(tracker): Extension<Tracker>,
+    Path(id): Path<String>,
+    body: Bytes,
+) -> ApiResult {
+    let view = files::find(&tracker, &id).await?;
+    fields(&body, &[])?;
+    submit(&tracker, &id, &view, None).await
+}
+
+pub(super) async fn start(
+    Extension(tracker): Extension<Tracker>,
+    Path(id): Path<String>,
+    body: Bytes,
+) -> ApiResult {
+    let view = files::find(&tracker, &id).await?;
+    let consent = PlanConsent::read(&fields(&body, &PlanConsent::FIELDS)?, &view.file)?;
+    submit(&tracker, &id, &view, Some(consent)).await
+}
+
+async fn submit(
+    tracker: &Tracker,
+    id: &str,
+    view: &FileView,
+    consent: Option<PlanConsent>,
+) -> ApiResult {
+    let Some(outcome) = files::submit(tracker, view, consent, WAIT).await? else {
         let mut reply = json(&object(tracker, &files::find(tracker, id).await?))?;
         // Status 202 means that a file's `POST` takes over 20 seconds. Poll the file's `state`, and
         // then check its `error`.

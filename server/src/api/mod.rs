@@ -4,5 +4,5 @@ mod error;
 mod files;
 mod routes;
 
-pub(crate) use error::HttpError;
-pub(crate) use routes::respond;
+pub(crate) use error::{HttpError, JSON};
+pub(crate) use routes::routes;

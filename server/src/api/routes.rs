@@ -1,9 +1,15 @@
-//! One function for each route.
+//! The API's router, and the handlers for runs and clusters.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use http::header::ALLOW;
+use axum::body::Bytes;
+use axum::extract::{MatchedPath, Path, Query, Request};
+use axum::middleware::{Next, from_fn};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::{any, get, post};
+use axum::{Extension, Router};
+use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, StatusCode};
 use serde::Serialize;
 use serde_json::Value;
@@ -19,15 +25,16 @@ use windlass_input::limits::REQUEST;
 use windlass_runner::{Failure, FailureClass, is_named, no_such_run, replica_status};
 use windlass_workflows::fleet::FleetHistory;
 
-use super::error::HttpError;
-use crate::call::{HttpCall, HttpReply, JSON, Params, reply};
+use super::error::{HttpError, JSON};
+use super::files;
+use crate::call::Params;
 use crate::clusters;
 use crate::steer::ahead::GateRequest;
 use crate::steer::pause::PauseRequest;
 use crate::steer::{self, CalendarRequest, Steering};
 use crate::tracker::Tracker;
 
-pub(super) type ApiResult = Result<HttpReply, HttpError>;
+pub(super) type ApiResult = Result<Response, HttpError>;
 
 /// The header of a status that carries its [`steer::state_digest`].
 const STATE_DIGEST: &str = "windlass-state-digest";
@@ -69,62 +76,64 @@ const LISTS: [&str; 3] = ["window", "blackout", "lift_blackout"];
 
 const SEE_DOCS: &str = "docs/reference/api.md lists the routes and their fields";
 
-pub(crate) async fn respond(tracker: &Tracker, call: &HttpCall) -> HttpReply {
-    let answer = route(tracker, call).await;
-    answer.unwrap_or_else(|error| error.json())
-}
-
-async fn route(tracker: &Tracker, call: &HttpCall) -> ApiResult {
-    let segments = call.segments();
-    match segments.as_slice() {
-        ["api", "v1", "runs"] => call.query.allow_only(&["open", "cluster"])?,
-        ["api", "v1", "runs", _, "history"] => call.query.allow_only(&["after"])?,
-        _ => call.query.allow_only(&[])?,
-    }
-    if segments == ["api", "v1", "clusters"] {
-        return match call.method {
-            // `GET /api/v1/clusters` lists what the page Clusters shows.
-            Method::GET => json(&clusters::objects(tracker)),
-            _ => Ok(only("GET")),
-        };
-    }
-    if let ["api", "v1", "files", rest @ ..] = segments.as_slice() {
-        return super::files::route(tracker, call, rest).await;
-    }
-    let ["api", "v1", "runs", rest @ ..] = segments.as_slice() else {
-        return Err(no_route(call));
-    };
-    let resolve = |run: &str| tracker.resolve(run);
-    if let [run, action] = rest
-        && let Some((_, fields)) = ACTIONS.iter().find(|(name, _)| name == action)
-    {
-        if call.method != Method::POST {
-            return Ok(only("POST"));
-        }
-        return act(tracker, call, resolve(run)?, action, fields).await;
-    }
-    match rest {
-        [] | [_] | [_, "history" | "explain" | "plan"] if call.method != Method::GET => {
-            Ok(only("GET"))
-        }
+pub(crate) fn routes() -> Router {
+    let mut router = Router::new()
+        // `GET /api/v1/clusters` lists what the page Clusters shows.
+        .route("/api/v1/clusters", get(list_clusters))
+        // `GET /api/v1/files` lists the maintenance files.
+        .route("/api/v1/files", get(files::list))
+        // `GET /api/v1/files/FILE` has one file, with its plan.
+        .route("/api/v1/files/{file}", get(files::one))
+        // `POST /api/v1/files/FILE/plan` plans the file, and answers like `GET`.
+        .route("/api/v1/files/{file}/plan", post(files::plan))
+        // `POST /api/v1/files/FILE/start` acts like `windlass apply --digest`. It takes `digest`,
+        // `reason` and `leave_out_blocked`.
+        .route("/api/v1/files/{file}/start", post(files::start))
         // `GET /api/v1/runs` answers like `windlass list`. It takes `open=true`, and
         // `cluster=NAME`, also for a fleet.
-        [] => list(tracker, &call.query),
+        .route("/api/v1/runs", get(list_runs))
         // `GET /api/v1/runs/RUN` answers like `windlass status`.
-        [run] => status(tracker, resolve(run)?),
+        .route("/api/v1/runs/{run}", get(run_status))
         // `GET /api/v1/runs/RUN/history` answers like `windlass history`. With `after=SEQ`, it has
         // only later events.
-        [run, "history"] => history(tracker, resolve(run)?, &call.query),
+        .route("/api/v1/runs/{run}/history", get(history))
         // `GET /api/v1/runs/RUN/explain` answers like `windlass explain`.
-        [run, "explain"] => explanation(tracker, resolve(run)?),
+        .route("/api/v1/runs/{run}/explain", get(explanation))
         // `GET /api/v1/runs/RUN/plan` has the plan as recorded with the run, without `outline`.
-        [run, "plan"] => recorded_plan(tracker, resolve(run)?),
-        _ => Err(no_route(call)),
+        .route("/api/v1/runs/{run}/plan", get(recorded_plan))
+        .route("/api", any(no_route))
+        .route("/api/{*rest}", any(no_route));
+    for (action, known) in ACTIONS {
+        let handler = move |tracker, run, body| act(tracker, run, body, action, known);
+        router = router.route(&format!("/api/v1/runs/{{run}}/{action}"), post(handler));
     }
+    router.method_not_allowed_fallback(wrong_method).layer(from_fn(check_parameters))
 }
 
-fn list(tracker: &Tracker, query: &Params) -> ApiResult {
-    let only_open = parameter(query, "open", "true or false")?.unwrap_or(false);
+/// Refuses every query parameter that is not listed here for the route.
+async fn check_parameters(
+    route: Option<MatchedPath>,
+    Query(query): Query<Params>,
+    request: Request,
+    next: Next,
+) -> ApiResult {
+    query.allow_only(match route.as_ref().map(MatchedPath::as_str) {
+        Some("/api/v1/runs") => &["open", "cluster"],
+        Some("/api/v1/runs/{run}/history") => &["after"],
+        _ => &[],
+    })?;
+    Ok(next.run(request).await)
+}
+
+async fn list_clusters(Extension(tracker): Extension<Tracker>) -> ApiResult {
+    json(&clusters::objects(&tracker))
+}
+
+async fn list_runs(
+    Extension(tracker): Extension<Tracker>,
+    Query(query): Query<Params>,
+) -> ApiResult {
+    let only_open = parameter(&query, "open", "true or false")?.unwrap_or(false);
     let open = tracker.open();
     let mut ended = if only_open {
         Vec::new()
@@ -144,6 +153,10 @@ fn list(tracker: &Tracker, query: &Params) -> ApiResult {
     json(&items.collect::<Vec<_>>())
 }
 
+async fn run_status(Extension(tracker): Extension<Tracker>, Path(run): Path<String>) -> ApiResult {
+    status(&tracker, tracker.resolve(&run)?)
+}
+
 fn status(tracker: &Tracker, run: RunId) -> ApiResult {
     let run = tracker.run(run)?;
     let replica = replica_status(&tracker.runner().view()?, run.state().cluster.as_deref())?;
@@ -155,16 +168,21 @@ fn status(tracker: &Tracker, run: RunId) -> ApiResult {
     Ok(reply)
 }
 
-fn explanation(tracker: &Tracker, run: RunId) -> ApiResult {
-    let run = tracker.run(run)?;
+async fn explanation(Extension(tracker): Extension<Tracker>, Path(run): Path<String>) -> ApiResult {
+    let run = tracker.run(tracker.resolve(&run)?)?;
     let replica = replica_status(&tracker.runner().view()?, run.state().cluster.as_deref())?;
     let mut details = tracker.details(&run);
     details.replica = replica.as_ref();
     json(&explain(&details, None).object(run.state()))
 }
 
-fn history(tracker: &Tracker, run: RunId, query: &Params) -> ApiResult {
-    let after: u64 = parameter(query, "after", "the `seq` of an event")?.unwrap_or(0);
+async fn history(
+    Extension(tracker): Extension<Tracker>,
+    Path(run): Path<String>,
+    Query(query): Query<Params>,
+) -> ApiResult {
+    let run = tracker.resolve(&run)?;
+    let after: u64 = parameter(&query, "after", "the `seq` of an event")?.unwrap_or(0);
     let records = tracker.records(run)?;
     if records.is_empty() {
         return Err(no_such_run(&format!("{run:#}")).into());
@@ -181,10 +199,14 @@ fn history(tracker: &Tracker, run: RunId, query: &Params) -> ApiResult {
             lines.extend([&object.to_string(), "\n"]);
         }
     }
-    Ok(reply(StatusCode::OK, "application/x-ndjson", lines))
+    Ok(([(CONTENT_TYPE, "application/x-ndjson")], lines).into_response())
 }
 
-fn recorded_plan(tracker: &Tracker, run: RunId) -> ApiResult {
+async fn recorded_plan(
+    Extension(tracker): Extension<Tracker>,
+    Path(run): Path<String>,
+) -> ApiResult {
+    let run = tracker.resolve(&run)?;
     let records = tracker.records(run)?;
     if let Some(fleet) = records.first().and_then(FleetHistory::begin) {
         return json(&fleet_plan::object(&fleet.progress.input));
@@ -205,13 +227,15 @@ fn recorded_plan(tracker: &Tracker, run: RunId) -> ApiResult {
 }
 
 async fn act(
-    tracker: &Tracker,
-    call: &HttpCall,
-    run: RunId,
+    Extension(tracker): Extension<Tracker>,
+    Path(run): Path<String>,
+    body: Bytes,
     action: &str,
     known: &[&str],
 ) -> ApiResult {
-    let fields = fields(&call.body, known)?;
+    let tracker = &tracker;
+    let run = tracker.resolve(&run)?;
+    let fields = fields(&body, known)?;
     let reason = fields.get("reason");
     let seen = fields.get("digest");
     let sent = if action == RESCHEDULE {
@@ -289,7 +313,7 @@ fn parameter<T: FromStr>(query: &Params, name: &str, form: &str) -> Result<Optio
 
 pub(super) fn json(value: &impl Serialize) -> ApiResult {
     let text = serde_json::to_string(value).map_err(|error| unwritable(&error))?;
-    Ok(reply(StatusCode::OK, JSON, text + "\n"))
+    Ok(([(CONTENT_TYPE, JSON)], text + "\n").into_response())
 }
 
 fn unwritable(error: &serde_json::Error) -> Failure {
@@ -297,15 +321,16 @@ fn unwritable(error: &serde_json::Error) -> Failure {
     Failure::new(FailureClass::Failed, message, "this is a bug in windlass, please report it")
 }
 
-pub(super) fn only(method: &'static str) -> HttpReply {
-    let message = format!("this route takes only {method}");
+/// Each route of the API takes either `GET` or `POST`.
+async fn wrong_method(sent: Method) -> Response {
+    let allowed = if sent == Method::POST { "GET" } else { "POST" };
+    let message = format!("this route takes only {allowed}");
     // Status 405 means that the route takes another method.
-    let mut reply = HttpError::new(StatusCode::METHOD_NOT_ALLOWED, &message, SEE_DOCS).json();
-    reply.headers_mut().insert(ALLOW, HeaderValue::from_static(method));
-    reply
+    let error = HttpError::new(StatusCode::METHOD_NOT_ALLOWED, &message, SEE_DOCS);
+    ([(ALLOW, allowed)], error).into_response()
 }
 
-pub(super) fn no_route(call: &HttpCall) -> HttpError {
-    let message = format!("there is no route /{}", call.path.join("/"));
-    Failure::not_found(message, SEE_DOCS).into()
+async fn no_route(rest: Option<Path<String>>) -> HttpError {
+    let rest = rest.map_or_default(|Path(rest)| format!("/{rest}"));
+    Failure::not_found(format!("there is no route /api{rest}"), SEE_DOCS).into()
 }

@@ -1,19 +1,22 @@
-//! Accepts connections, within limits on their number and their time.
+//! Accepts connections, within limits on their number and their time. `axum::serve` has neither
+//! these limits nor TLS, so this module passes each connection to hyper itself.
 
-use std::convert::Infallible;
-use std::net::IpAddr;
 use std::pin::pin;
-use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
+use http::Request;
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
-use hyper::service::service_fn;
+use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use windlass_runner::Failure;
 
-use super::listener::{BoundListener, ByteStream};
+use super::listener::{Arrival, BoundListener, ByteStream};
 use super::router;
 use super::site::Site;
 
@@ -35,31 +38,32 @@ const GRACE: Duration = Duration::from_secs(2);
 /// After a failed `accept`, which usually means that no file can be opened.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(250);
 
-/// Serves until the site stops. Must run in a `LocalSet`.
-pub(crate) async fn accept(site: Rc<Site>, listener: BoundListener) -> Result<(), Failure> {
+/// Serves until the site stops.
+pub(crate) async fn accept(site: Arc<Site>, listener: BoundListener) -> Result<(), Failure> {
     let socket = listener.listen()?;
-    let listener = Rc::new(listener);
+    let app = router::app(site.clone());
     let mut connections = JoinSet::new();
     let mut stopping = pin!(site.stopping());
     let mut is_failing = false;
     loop {
         tokio::select! {
-            () = &mut stopping => break,
-            // A panic has been printed, and has closed only its own connection.
-            Some(_) = connections.join_next() => {}
-            accepted = socket.accept(), if connections.len() < MOST_CONNECTIONS => match accepted {
-                Ok((stream, local)) => {
-                    is_failing = false;
-                    connections.spawn_local(serve(site.clone(), listener.clone(), stream, local));
+                    () = &mut stopping => break,
+                    // A panic has been printed, and has closed only its own connection.
+                    Some(_) = connections.join_next() => {}
+                    accepted = socket.accept(), if connections.len() < MOST_CONNECTIONS => match accepted {
+                        Ok((stream, local)) => {
+                            is_failing = false;
+                            let arrival = listener.arrival(local);
+        connections.spawn(serve(site.clone(), app.clone(), stream, arrival));
+                        }
+                        Err(error) => {
+                            if !std::mem::replace(&mut is_failing, true) {
+                                site.tracker.log(&format!("can't accept a connection: {error}"));
+                            }
+                            sleep(ACCEPT_PAUSE).await;
+                        }
+                    },
                 }
-                Err(error) => {
-                    if !std::mem::replace(&mut is_failing, true) {
-                        site.tracker.log(&format!("can't accept a connection: {error}"));
-                    }
-                    sleep(ACCEPT_PAUSE).await;
-                }
-            },
-        }
     }
     let drained = async { while connections.join_next().await.is_some() {} };
     if timeout(GRACE, drained).await.is_err() {
@@ -68,22 +72,19 @@ pub(crate) async fn accept(site: Rc<Site>, listener: BoundListener) -> Result<()
     Ok(())
 }
 
-async fn serve(
-    site: Rc<Site>,
-    listener: Rc<BoundListener>,
-    mut stream: Box<dyn ByteStream>,
-    local: Option<IpAddr>,
-) {
-    let tls = site.credentials.borrow().tls.clone();
-    if let Some(tls) = tls.filter(|_| listener.is_encrypted) {
+async fn serve(site: Arc<Site>, app: Router, mut stream: Box<dyn ByteStream>, arrival: Arrival) {
+    let tls = site.credentials.read().tls.clone();
+    if let Some(tls) = tls.filter(|_| arrival.is_encrypted) {
         let handshake = timeout(HEADER_LIMIT, tls.accept(stream)).await;
         match handshake.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok(encrypted) => stream = Box::new(encrypted),
             Err(error) => return tracing::debug!(%error, "TLS handshake failed"),
         }
     }
-    let service = service_fn(|request| async {
-        Ok::<_, Infallible>(Box::pin(router::respond(&site, &listener, local, request)).await)
+    let app = TowerToHyperService::new(app);
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        request.extensions_mut().insert(arrival.clone());
+        app.call(request)
     });
     let mut connection = pin!(
         http1::Builder::new()

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures::stream::{self, LocalBoxStream, StreamExt as _};
-use http::header::{CACHE_CONTROL, CONTENT_TYPE};
-use http::{HeaderValue, Response, StatusCode};
-use http_body_util::StreamBody;
-use hyper::body::Frame;
+use axum::Extension;
+use axum::extract::State;
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse as _, Response};
+use futures::stream::{StreamExt as _, iter, unfold};
+use http::StatusCode;
 use serde_json::json;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
@@ -24,46 +25,44 @@ const COALESCE: Duration = Duration::from_millis(25);
 /// Proxies close a silent stream, and only a write reveals a client that has gone.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
-/// The client must read everything again. It reconnects after `retry` milliseconds.
-const RELOAD: &str = "event: reload\ndata: {}\nretry: 1000\n\n";
+/// How long a client waits before it reconnects.
+const RETRY: Duration = Duration::from_secs(1);
 
-pub(super) type EventBody = StreamBody<LocalBoxStream<'static, Result<Frame<Bytes>, Infallible>>>;
-
-pub(super) fn respond(site: &Site, tracker: Tracker) -> Result<Response<EventBody>, HttpError> {
-    let permit = site.streams.clone().try_acquire_owned().map_err(|_| {
+pub(super) async fn stream(
+    State(site): State<Arc<Site>>,
+    Extension(tracker): Extension<Tracker>,
+) -> Response {
+    let Ok(permit) = site.streams.clone().try_acquire_owned() else {
         let message = format!("{MOST_STREAMS} event streams are open already");
-        HttpError::new(StatusCode::SERVICE_UNAVAILABLE, &message, "close some, then retry")
-    })?;
+        let next = "close some, then retry";
+        return HttpError::new(StatusCode::SERVICE_UNAVAILABLE, &message, next).text();
+    };
     let state = (tracker.subscribe(), tracker, permit);
-    let changes = stream::unfold(state, |(mut changes, tracker, permit)| async {
-        let message = next_message(&mut changes, &tracker).await;
-        Some((message, (changes, tracker, permit)))
+    let changes = unfold(state, |(mut changes, tracker, permit)| async {
+        let events = next_events(&mut changes, &tracker).await;
+        Some((iter(events), (changes, tracker, permit)))
     });
-    let frames = stream::iter([RELOAD.to_owned()])
-        .chain(changes)
+    let events = iter([reload()])
+        .chain(changes.flatten())
         .take_until(site.stopping())
         .take_until(site.reloaded())
-        .map(|text| Ok(Frame::data(Bytes::from(text))));
-    let mut response = Response::new(StreamBody::new(frames.boxed_local()));
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
-    // Otherwise nginx holds the events back.
-    headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
-    Ok(response)
+        .map(Ok::<_, Infallible>);
+    let keep_alive = KeepAlive::new().interval(KEEP_ALIVE).text("keep-alive");
+    // Without this header, nginx buffers the events.
+    ([("x-accel-buffering", "no")], Sse::new(events).keep_alive(keep_alive)).into_response()
 }
 
-async fn next_message(changes: &mut Receiver<RunChange>, tracker: &Tracker) -> String {
-    let next_shown = async {
-        loop {
-            let change = changes.recv().await.ok()?;
-            if tracker.shows_run(change.run) {
-                return Some(change);
-            }
+/// Tells the client to read everything again.
+fn reload() -> Event {
+    Event::default().event("reload").data("{}").retry(RETRY)
+}
+
+async fn next_events(changes: &mut Receiver<RunChange>, tracker: &Tracker) -> Vec<Event> {
+    let first = loop {
+        match changes.recv().await {
+            Ok(change) if !tracker.shows_run(change.run) => {}
+            received => break received.ok(),
         }
-    };
-    let Ok(first) = tokio::time::timeout(KEEP_ALIVE, next_shown).await else {
-        return ": keep-alive\n\n".to_owned();
     };
     tokio::time::sleep(COALESCE).await;
     let mut has_lagged = first.is_none();
@@ -76,12 +75,12 @@ async fn next_message(changes: &mut Receiver<RunChange>, tracker: &Tracker) -> S
         }
     }
     if has_lagged {
-        return RELOAD.to_owned();
+        return vec![reload()];
     }
     latest.retain(|run, _| tracker.shows_run(*run));
     let events = latest.into_iter().map(|(run, seq)| {
         let data = json!({"run": run.to_string(), "seq": seq});
-        format!("event: change\nid: {run}/{seq}\ndata: {data}\n\n")
+        Event::default().event("change").id(format!("{run}/{seq}")).data(data.to_string())
     });
-    events.collect::<Vec<_>>().concat()
+    events.collect()
 }

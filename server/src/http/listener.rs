@@ -18,11 +18,19 @@ const SOCKET_MODE: u32 = 0o660;
 /// Not tied to a runtime yet.
 pub(crate) struct BoundListener {
     socket: BoundSocket,
+    arrival: Arrival,
+}
+
+/// Where a connection arrived. Each of its requests has this as an extension.
+#[derive(Clone, Default)]
+pub(super) struct Arrival {
     pub(super) is_encrypted: bool,
     /// Names the user. Set only on the proxy's listener.
     pub(super) user_header: Option<HeaderName>,
     /// Lists that user's groups.
     pub(super) groups_header: Option<HeaderName>,
+    /// The server's own address on this connection. A Unix socket has none.
+    pub(super) local: Option<IpAddr>,
 }
 
 enum BoundSocket {
@@ -35,9 +43,9 @@ pub(super) enum ListeningSocket {
     Unix(UnixListener),
 }
 
-pub(super) trait ByteStream: AsyncRead + AsyncWrite + Unpin {}
+pub(super) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Unpin> ByteStream for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 
 impl BoundListener {
     /// The listener for tokens, and the address that it got.
@@ -49,15 +57,8 @@ impl BoundListener {
             ));
         }
         let (socket, address) = bind_tcp(options.listen, "--listen")?;
-        Ok((
-            Self {
-                socket,
-                is_encrypted: options.tls.is_some(),
-                user_header: None,
-                groups_header: None,
-            },
-            address,
-        ))
+        let arrival = Arrival { is_encrypted: options.tls.is_some(), ..Arrival::default() };
+        Ok((Self { socket, arrival }, address))
     }
 
     pub(crate) fn for_proxy(options: &ProxyOptions) -> Result<Self, Failure> {
@@ -81,7 +82,12 @@ impl BoundListener {
                 ));
             }
         };
-        Ok(Self { socket, is_encrypted: false, user_header: Some(header), groups_header })
+        let arrival = Arrival { user_header: Some(header), groups_header, ..Arrival::default() };
+        Ok(Self { socket, arrival })
+    }
+
+    pub(super) fn arrival(&self, local: Option<IpAddr>) -> Arrival {
+        Arrival { local, ..self.arrival.clone() }
     }
 
     pub(crate) fn address(&self) -> String {

@@ -11,6 +11,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use axum_extra::extract::cookie::Cookie;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use http::header::{AUTHORIZATION, COOKIE};
@@ -171,15 +172,17 @@ impl SessionCookie {
         headers: &HeaderMap,
         tokens: &'a AccessTokens,
     ) -> Option<TokenLogin<'a>> {
-        // Cookies of other programs on this host need not be ASCII.
+        // Other programs on this host set cookies too. `CookieJar` would ignore the whole header if
+        // one of them is not ASCII, and would try only the first cookie with our name.
         let lines = headers.get_all(COOKIE).iter();
         lines
-            .flat_map(|line| line.as_bytes().split(|byte| *byte == b';'))
-            .filter_map(|cookie| std::str::from_utf8(cookie).ok()?.trim().split_once('='))
-            .filter(|(name, _)| *name == self.name)
-            .find_map(|(_, value)| TokenLogin::verify(tokens, AS_COOKIE, value))
+            .flat_map(|line| Cookie::split_parse(String::from_utf8_lossy(line.as_bytes())))
+            .flatten()
+            .filter(|cookie| cookie.name() == self.name)
+            .find_map(|cookie| TokenLogin::verify(tokens, AS_COOKIE, cookie.value()))
     }
 
+    /// `Cookie` would write the attributes in another order.
     fn header(&self, value: &str, lifetime: Duration) -> HeaderValue {
         let secure = if self.is_secure { "; Secure" } else { "" };
         let cookie = format!(

@@ -3,14 +3,17 @@
 mod connection;
 mod credentials;
 mod events;
+mod guards;
 mod listener;
 mod login;
 mod options;
 mod origin;
 mod router;
+mod session;
 mod site;
 mod tls;
 mod tokens;
+mod visit;
 
 pub(crate) use connection::accept;
 pub(crate) use credentials::Credentials;

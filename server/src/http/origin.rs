@@ -6,8 +6,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use axum::extract::Request;
 use http::header::{HOST, ORIGIN};
-use http::request::Parts;
 use http::uri::Authority;
 use http::{HeaderMap, Uri};
 use windlass_runner::Failure;
@@ -90,15 +90,19 @@ impl PublicUrl {
     }
 
     /// The request's host, if it is ours. Any port will do, since tunnels change it.
-    pub(super) fn allowed_host(&self, request: &Parts, local: Option<IpAddr>) -> Option<Authority> {
-        let authority: Authority = single(&request.headers, HOST.as_str())?.parse().ok()?;
+    pub(super) fn allowed_host(
+        &self,
+        request: &Request,
+        local: Option<IpAddr>,
+    ) -> Option<Authority> {
+        let authority: Authority = single(request.headers(), HOST.as_str())?.parse().ok()?;
         let name = authority.host();
         let address = name.trim_matches(['[', ']']).parse::<IpAddr>();
         let is_ours = name.eq_ignore_ascii_case(&self.host)
             || is_shared_host(name)
             || is_private_host(name)
             || address.is_ok_and(|ip| ip.is_loopback() || Some(ip) == local);
-        let is_consistent = request.uri.authority().is_none_or(|named| *named == authority);
+        let is_consistent = request.uri().authority().is_none_or(|named| *named == authority);
         (is_ours && is_consistent && !authority.as_str().contains('@')).then_some(authority)
     }
 

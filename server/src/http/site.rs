@@ -1,8 +1,8 @@
 //! What all connections share.
 
-use std::cell::RefCell;
 use std::sync::Arc;
 
+use parking_lot::RwLock;
 use tokio::sync::{Semaphore, watch};
 use windlass_runner::{Failure, unblocked};
 
@@ -17,7 +17,7 @@ pub(super) const MOST_STREAMS: usize = 128;
 pub(crate) struct Site {
     pub(super) tracker: Arc<Tracker>,
     pub(super) metrics: WorkerMetrics,
-    pub(super) credentials: RefCell<Credentials>,
+    pub(super) credentials: RwLock<Credentials>,
     reloads: watch::Sender<()>,
     pub(super) url: PublicUrl,
     pub(super) streams: Arc<Semaphore>,
@@ -37,7 +37,7 @@ impl Site {
         Self {
             tracker,
             metrics,
-            credentials: RefCell::new(credentials),
+            credentials: RwLock::new(credentials),
             reloads: watch::Sender::new(()),
             url,
             streams,
@@ -48,8 +48,8 @@ impl Site {
     /// Reads tokens, roles and certificate again. Every request logs in by itself, so only the
     /// event streams must end.
     pub(crate) async fn reload(&self) {
-        let mut lines = self.credentials.borrow_mut().reload();
-        let rules = self.credentials.borrow().rules();
+        let mut lines = self.credentials.write().reload();
+        let rules = self.credentials.read().rules();
         self.reloads.send_replace(());
         let runner = self.tracker.runner().clone();
         let record =

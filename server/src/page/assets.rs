@@ -2,10 +2,10 @@
 
 use std::sync::LazyLock;
 
-use http::header::CACHE_CONTROL;
-use http::{HeaderValue, StatusCode};
-
-use crate::call::{HttpReply, reply};
+use axum::extract::Path;
+use axum::response::{IntoResponse as _, Response};
+use http::StatusCode;
+use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 
 pub(super) const STYLE: &str = include_str!("../../assets/page.css");
 const SCRIPT: &str = include_str!("../../assets/page.js");
@@ -23,17 +23,15 @@ pub(super) fn address(name: &str) -> String {
     format!("/assets/{name}?v={}", *VERSION)
 }
 
-pub(super) fn asset(name: &str) -> HttpReply {
-    let (media, content) = match name {
+pub(crate) async fn asset(Path(name): Path<String>) -> Response {
+    let (media, content) = match name.as_str() {
         "page.css" => ("text/css; charset=utf-8", STYLE),
         "page.js" => ("text/javascript; charset=utf-8", SCRIPT),
         "login.js" => ("text/javascript; charset=utf-8", LOGIN_SCRIPT),
         "icon.svg" => ("image/svg+xml", ICON),
         "icon-alert.svg" => ("image/svg+xml", ALERT_ICON),
-        _ => return reply(StatusCode::NOT_FOUND, "text/plain", "no such file\n"),
+        _ => return (StatusCode::NOT_FOUND, "not found\n").into_response(),
     };
-    let mut answer = reply(StatusCode::OK, media, content);
-    let cache = HeaderValue::from_static("max-age=31536000, immutable");
-    answer.headers_mut().insert(CACHE_CONTROL, cache);
-    answer
+    ([(CONTENT_TYPE, media), (CACHE_CONTROL, "max-age=31536000, immutable")], content)
+        .into_response()
 }

@@ -1,7 +1,7 @@
 //! A run's downloads: one HTML file for a change ticket or a post-mortem, and its signed history.
 
-use http::header::CONTENT_DISPOSITION;
-use http::{HeaderValue, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use maud::{DOCTYPE, Html, html};
 use windlass_engine::archive::Redactor;
 use windlass_engine::view::RunView;
@@ -17,11 +17,9 @@ use windlass_runner::{Failure, no_such_run, unblocked};
 
 use super::assets::STYLE;
 use super::glance::StateLabel;
-use super::layout::HTML;
 use super::report::{ReportPlace, report};
 use super::times::ClusterTime;
 use super::{changes, logbook, text, timeline};
-use crate::call::{HttpReply, reply};
 use crate::tracker::Tracker;
 
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'";
@@ -92,19 +90,20 @@ fn html_with_notes(
 }
 
 /// The page of [`html_export`] as a file to save, with the notes after the run's end.
-pub(super) fn download(tracker: &Tracker, run: RunId) -> Result<HttpReply, Failure> {
+pub(super) fn download(tracker: &Tracker, run: &str) -> Result<Response, Failure> {
+    let run = tracker.resolve(run)?;
     let records = tracker.records(run)?;
     let missing = || no_such_run(&format!("{run:#}"));
     let name = tracker.runner().run_label(&labels::begin(&records).ok_or_else(missing)?);
     let clusters = tracker.fleet_runs(&records)?;
     let notes = logbook::notes_after_end(tracker, run);
     let page = html_with_notes(&name, &records, &clusters, &notes).ok_or_else(missing)?;
-    Ok(attachment(HTML, page.into(), &format!("{name}-{run:#}.html")))
+    Ok(attachment("text/html; charset=utf-8", page.into(), &format!("{name}-{run:#}.html")))
 }
 
 /// What `windlass export` writes. The tracker shows a fleet only to those who may view all its
 /// clusters.
-pub(super) async fn signed(tracker: &Tracker, run: &str) -> Result<HttpReply, Failure> {
+pub(super) async fn signed(tracker: &Tracker, run: &str) -> Result<Response, Failure> {
     let run = tracker.resolve(run)?;
     let name = tracker.run(run)?.cluster.clone();
     tracker.drivers.refuse_if_away()?;
@@ -124,13 +123,10 @@ pub(super) async fn signed(tracker: &Tracker, run: &str) -> Result<HttpReply, Fa
     Ok(attachment("application/x-ndjson", text.await?, &name))
 }
 
-fn attachment(media: &'static str, body: Vec<u8>, name: &str) -> HttpReply {
-    let mut answer = reply(StatusCode::OK, media, body);
+fn attachment(media: &'static str, body: Vec<u8>, name: &str) -> Response {
     let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '.', "-");
-    let header = HeaderValue::try_from(format!("attachment; filename=\"{name}\""));
-    let header = header.expect("the name is plain");
-    answer.headers_mut().insert(CONTENT_DISPOSITION, header);
-    answer
+    let disposition = format!("attachment; filename=\"{name}\"");
+    ([(CONTENT_TYPE, media), (CONTENT_DISPOSITION, &disposition)], body).into_response()
 }
 
 /// The links to both files, and the key that verifies the signed one.

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use http::{Method, StatusCode};
+use axum::extract::Path;
+use axum::response::Response;
+use http::StatusCode;
 use maud::{Html, html};
 use windlass_engine::{Clock as _, OpenRun, SystemClock};
 use windlass_history::report::format;
@@ -13,61 +15,71 @@ use super::answer;
 use super::form::{FormKind, PostForm};
 use super::glance::StateLabel;
 use super::layout::{self, PageContent};
-use super::routes::{no_such_page, redirect};
+use super::request::{PageRequest, redirect};
 use super::text;
 use super::times::ClusterTime;
 use super::widgets::{self, NAME_WIDTH};
-use crate::call::{HttpCall, HttpReply, Params};
+use crate::call::{FormFields, Params};
 use crate::files::{self, FileAction, FilePlan, FileStage, FileView, PlanConsent};
 use crate::tracker::Tracker;
 
 /// After it, the page follows the job by itself.
 const WAIT: Duration = Duration::from_secs(3);
 
-pub(super) async fn respond(
-    tracker: &Tracker,
-    call: &HttpCall,
-    path: &[&str],
-) -> Result<HttpReply, Failure> {
-    let content = match (call.method == Method::POST, path) {
-        (false, []) => list(tracker, &files::list(tracker).await?),
-        (false, [id]) => one(tracker, &files::find(tracker, id).await?, None),
-        (true, [id, action @ ("plan" | "start")]) => {
-            return submit(tracker, call, id, action).await;
-        }
-        _ => return Err(no_such_page()),
-    };
-    Ok(layout::page(tracker, call, StatusCode::OK, &content))
+pub(super) async fn list_page(page: PageRequest) -> Response {
+    let files = files::list(&page.tracker).await;
+    page.respond(files.map(|files| page.render(StatusCode::OK, &list(&page.tracker, &files))))
+}
+
+pub(super) async fn file_page(page: PageRequest, Path(id): Path<String>) -> Response {
+    let view = files::find(&page.tracker, &id).await;
+    page.respond(view.map(|view| page.render(StatusCode::OK, &one(&page.tracker, &view, None))))
+}
+
+pub(super) async fn plan_file(
+    page: PageRequest,
+    Path(id): Path<String>,
+    FormFields(form): FormFields,
+) -> Response {
+    page.respond(submit(&page, &id, FormKind::Plan, &form).await)
+}
+
+pub(super) async fn start_file(
+    page: PageRequest,
+    Path(id): Path<String>,
+    FormFields(form): FormFields,
+) -> Response {
+    page.respond(submit(&page, &id, FormKind::Start, &form).await)
 }
 
 async fn submit(
-    tracker: &Tracker,
-    call: &HttpCall,
+    page: &PageRequest,
     id: &str,
-    action: &str,
-) -> Result<HttpReply, Failure> {
+    action: FormKind,
+    form: &Params,
+) -> Result<Response, Failure> {
+    let tracker = &page.tracker;
     let view = files::find(tracker, id).await?;
-    let form = Params::parse(&call.body);
-    let consent = (action == "start").then(|| PlanConsent::read(&form, &view.file));
+    let consent = (action == FormKind::Start).then(|| PlanConsent::read(form, &view.file));
     let sent = async {
-        refuse_later_run(tracker, &view, &form)?;
+        refuse_later_run(tracker, &view, form)?;
         files::submit(tracker, &view, consent.transpose()?, WAIT).await
     };
     let failure = match sent.await {
-        Ok(None) => return redirect(&address(&view)),
+        Ok(None) => return Ok(redirect(&address(&view))),
         Ok(Some(outcome)) => match (outcome.started, &outcome.failure) {
-            (Some(run), _) => return redirect(&format!("/runs/{run}")),
-            (None, Some(failure)) if action == "start" => failure.clone(),
-            (None, _) => return redirect(&address(&view)),
+            (Some(run), _) => return Ok(redirect(&format!("/runs/{run}"))),
+            (None, Some(failure)) if action == FormKind::Start => failure.clone(),
+            (None, _) => return Ok(redirect(&address(&view))),
         },
         Err(failure) => failure,
     };
     let view = files::find(tracker, id).await?;
-    let mut shown = one(tracker, &view, Some(&form));
+    let mut shown = one(tracker, &view, Some(form));
     if view.failure() != Some(&failure) {
-        shown.notice = answer::refusal(&failure, &form, &[]);
+        shown.notice = answer::refusal(&failure, form, &[]);
     }
-    Ok(layout::page(tracker, call, layout::status_of(&failure), &shown))
+    Ok(page.render(layout::status_of(&failure), &shown))
 }
 
 /// The value of the field `latest`.

@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use http::{Method, StatusCode};
+use axum::response::Response;
+use http::StatusCode;
 use maud::{Html, html};
 use windlass_cluster::lease::Stop;
 use windlass_engine::RunId;
@@ -14,12 +15,13 @@ use windlass_runner::Failure;
 
 use super::controls::denial;
 use super::form::{FormChoice, FormKind, PostForm};
-use super::layout::{self, PageContent, status_of};
+use super::layout::{PageContent, status_of};
+use super::request::PageRequest;
 use super::times::moment;
 use super::widgets::NAME_WIDTH;
 use super::{answer, text};
 use crate::access::Caller;
-use crate::call::{HttpCall, HttpReply, Params};
+use crate::call::Params;
 use crate::steer::freeze::{ClusterFreezes, FreezeAnswer, LENGTHS, may_freeze};
 use crate::tracker::{TrackedRun, Tracker, freezable};
 
@@ -87,16 +89,18 @@ fn described(freeze: &Stop) -> String {
     text::line(&scrub(&describe(freeze)), TEXT_WIDTH)
 }
 
-/// A form with an `id` lifts that freeze. Any other adds one.
+/// Shows the freezes, after acting on the form if one was sent. A form with an `id` lifts that
+/// freeze. Any other adds one.
 pub(super) async fn respond(
-    tracker: &Tracker,
-    call: &HttpCall,
+    page: &PageRequest,
     run: &str,
-) -> Result<HttpReply, Failure> {
+    form: Option<Params>,
+) -> Result<Response, Failure> {
+    let tracker = &page.tracker;
     let run = tracker.run(tracker.resolve(run)?)?;
     let id = run.state().run;
-    let form = Params::parse(&call.body);
-    let is_post = call.method == Method::POST;
+    let is_post = form.is_some();
+    let form = form.unwrap_or_default();
     if is_post {
         may_freeze(tracker, &run)?;
     }
@@ -150,7 +154,7 @@ pub(super) async fn respond(
     if let Some(answer) = &answer {
         content.notice = notice(&run, answer, &form);
     }
-    Ok(layout::page(tracker, call, status, &content))
+    Ok(page.render(status, &content))
 }
 
 fn address(run: RunId) -> String {

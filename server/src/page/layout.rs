@@ -1,5 +1,6 @@
 //! What surrounds every page, and the pages that show no run.
 
+use axum::response::{IntoResponse as _, Response};
 use http::StatusCode;
 use maud::{DOCTYPE, Html, html};
 use windlass_engine::RunId;
@@ -8,10 +9,8 @@ use windlass_runner::{Failure, FailureClass};
 use super::assets::{self, VERSION};
 use super::form::{FormKind, PostForm};
 use super::text;
-use crate::call::{HttpCall, HttpReply, reply};
+use crate::access::Caller;
 use crate::tracker::Tracker;
-
-pub(super) const HTML: &str = "text/html; charset=utf-8";
 
 const KEYS: [(&str, &str); 6] = [
     ("/", "Search"),
@@ -39,10 +38,10 @@ impl PageContent {
 
 pub(super) fn page(
     tracker: &Tracker,
-    call: &HttpCall,
+    path: &str,
     status: StatusCode,
     content: &PageContent,
-) -> HttpReply {
+) -> Response {
     let waiting = tracker.needing_person().len();
     let (title, icon) = match waiting {
         0 => (content.title.clone(), "icon.svg"),
@@ -53,7 +52,7 @@ pub(super) fn page(
         html lang="en" {
             head { (head(&title, icon)) script defer src=(assets::address("page.js")) {} }
             body data-run=[content.run] data-version=(*VERSION) {
-                (top_bar(call, waiting, tracker.files.is_some()))
+                (top_bar(tracker.caller(), path, waiting, tracker.files.is_some()))
                 div #away role="alert" hidden {}
                 div #notice { (content.notice) }
                 main #main { (journal_trouble(tracker, content)) (content.body) }
@@ -65,7 +64,11 @@ pub(super) fn page(
             }
         }
     };
-    reply(status, HTML, document.into_string())
+    html_response(status, document)
+}
+
+pub(super) fn html_response(status: StatusCode, document: Html) -> Response {
+    (status, axum::response::Html(document.into_string())).into_response()
 }
 
 pub(super) fn status_of(failure: &Failure) -> StatusCode {
@@ -107,25 +110,25 @@ pub(super) fn head(title: &str, icon: &str) -> Html {
     }
 }
 
-fn top_bar(call: &HttpCall, waiting: usize, has_files: bool) -> Html {
-    let current = |path: &[&str]| (call.segments() == path).then_some("page");
+fn top_bar(caller: &Caller, path: &str, waiting: usize, has_files: bool) -> Html {
+    let current = |link: &str| (link == path).then_some("page");
     html! {
         header.top {
             a.brand href="/" { img src=(assets::address("icon.svg")) alt=""; span { "windlass" } }
             nav #nav aria-label="Pages" {
-                a href="/" aria-current=[current(&[])] {
+                a href="/" aria-current=[current("/")] {
                     "Tonight"
                     @if waiting > 0 { " " span.badge title="Runs that need a person" { (waiting) } }
                 }
-                a href="/clusters" aria-current=[current(&["clusters"])] { "Clusters" }
-                a href="/runs" aria-current=[current(&["runs"])] { "Runs" }
-                @if has_files { a href="/files" aria-current=[current(&["files"])] { "Files" } }
+                a href="/clusters" aria-current=[current("/clusters")] { "Clusters" }
+                a href="/runs" aria-current=[current("/runs")] { "Runs" }
+                @if has_files { a href="/files" aria-current=[current("/files")] { "Files" } }
             }
             span #pulse hidden { "Live" }
             button #help.quiet type="button" popovertarget="keys" hidden { "Keys" }
             div #user {
-                @let name = text::verbatim(&call.caller.name);
-                @if call.caller.is_verified {
+                @let name = text::verbatim(&caller.name);
+                @if caller.is_verified {
                     span.user { (name) }
                 } @else {
                     (PostForm::new(FormKind::Name, "/name", "").behind(&name, &html! {

@@ -1,12 +1,12 @@
 //! The pages before a login: its form, and the step from one of the server's addresses to another.
 
+use axum::response::Response;
 use http::StatusCode;
 use maud::{DOCTYPE, Html, html};
 
 use super::form::{FormKind, PostForm};
-use super::layout::{HTML, head};
+use super::layout::{head, html_response};
 use super::{assets, text};
-use crate::call::{HttpReply, reply};
 
 pub(crate) struct LoginForm<'a> {
     pub(crate) problem: Option<&'a str>,
@@ -19,7 +19,7 @@ pub(crate) struct LoginForm<'a> {
 }
 
 impl LoginForm<'_> {
-    pub(crate) fn page(&self, status: StatusCode) -> HttpReply {
+    pub(crate) fn page(&self, status: StatusCode) -> Response {
         let body = html! {
             h1 { "Log in" }
             @if let Some(problem) = self.problem { p.refusal role="alert" { (text::verbatim(problem)) } }
@@ -46,7 +46,7 @@ impl LoginForm<'_> {
 }
 
 /// The caller adds the header that has a browser follow the link.
-pub(crate) fn onward(address: &str) -> HttpReply {
+pub(crate) fn onward(address: &str) -> Response {
     let body = html! {
         p { "Your login stays at a private address of this server. " a #onward href=(address) { "Go on" } }
         p.muted { "If your browser can't find that name, add it to /etc/hosts for 127.0.0.1." }
@@ -54,7 +54,7 @@ pub(crate) fn onward(address: &str) -> HttpReply {
     page(StatusCode::OK, &body)
 }
 
-fn page(status: StatusCode, body: &Html) -> HttpReply {
+fn page(status: StatusCode, body: &Html) -> Response {
     let document = html! {
         (DOCTYPE)
         html lang="en" {
@@ -67,5 +67,5 @@ fn page(status: StatusCode, body: &Html) -> HttpReply {
             }
         }
     };
-    reply(status, HTML, document.into_string())
+    html_response(status, document)
 }

@@ -23,6 +23,7 @@ mod progress;
 mod proposal;
 mod raw;
 mod report;
+mod request;
 mod routes;
 mod run;
 mod runs;
@@ -36,10 +37,12 @@ mod tonight;
 mod watch;
 mod widgets;
 
+pub(crate) use assets::asset;
 pub use export::html_export;
 #[cfg(test)]
 pub(crate) use glance::StateLabel;
-pub(crate) use routes::respond;
+pub(crate) use request::redirect;
+pub(crate) use routes::{not_found, routes};
 #[cfg(test)]
 pub(crate) use {
     changes::alarms,

@@ -1,69 +1,123 @@
-//! Finds the page for an address, and passes forms on to the worker.
+//! The router of the pages, and the handlers that pass a run's forms on to the worker.
 
-use http::header::LOCATION;
-use http::{HeaderValue, Method, StatusCode};
+use axum::Router;
+use axum::extract::Path;
+use axum::response::Response;
+use axum::routing::{get, post};
+use http::StatusCode;
 use windlass_engine::RunId;
 use windlass_runner::{Failure, FailureClass};
 
-use super::layout::{self, status_of};
+use super::layout::{PageContent, status_of};
+use super::request::{PageRequest, redirect};
 use super::run::{self, RunTab};
-use super::{answer, assets, changes, clusters, export, runs, tonight};
-use crate::call::{HttpCall, HttpReply, Params, reply};
+use super::{answer, changes, clusters, export, files, freezes, runs, tonight};
+use crate::call::{FormFields, Params};
 use crate::steer::ahead::GateRequest;
 use crate::steer::pause::{PauseFate, PauseRequest};
 use crate::steer::{self, Steering};
 use crate::tracker::Tracker;
 
-pub(crate) async fn respond(tracker: &Tracker, call: &HttpCall) -> HttpReply {
-    let answer = match (call.method == Method::POST, call.segments().as_slice()) {
-        (false, ["assets", name]) => Ok(assets::asset(name)),
-        // `GET /files` is the page of the maintenance files.
-        (_, ["files", rest @ ..]) => super::files::respond(tracker, call, rest).await,
-        (_, ["runs", run, "freezes"]) => super::freezes::respond(tracker, call, run).await,
-        // `GET /runs/RUN/export.jsonl` is the history as `windlass export` writes it. Each server
-        // signs with its own key.
-        (false, ["runs", run, "export.jsonl"]) => export::signed(tracker, run).await,
-        (false, _) => show(tracker, call),
-        (true, ["runs", run, action]) => submit(tracker, call, run, action).await,
-        (true, _) => Err(no_such_page()),
-    };
-    answer.unwrap_or_else(|failure| {
-        let content = layout::failure(&failure);
-        layout::page(tracker, call, status_of(&failure), &content)
-    })
-}
-
-fn show(tracker: &Tracker, call: &HttpCall) -> Result<HttpReply, Failure> {
-    let of_run = |run: &str, tab: RunTab| {
-        let current = tracker.run(tracker.resolve(run)?)?;
-        run::content(tracker, &current, tab, call, None)
-    };
-    let mut content = match call.segments().as_slice() {
-        [] => tonight::content(tracker),
+pub(crate) fn routes() -> Router {
+    Router::new()
+        .route("/", get(tonight_page))
         // `GET /clusters` is the page of the clusters.
-        ["clusters"] => clusters::content(tracker, &call.query)?,
+        .route("/clusters", get(clusters_page))
+        // `GET /files` is the page of the maintenance files.
+        .route("/files", get(files::list_page))
+        .route("/files/{file}", get(files::file_page))
+        .route("/files/{file}/plan", post(files::plan_file))
+        .route("/files/{file}/start", post(files::start_file))
         // `GET /runs` is the page of the runs. It takes its filters as in
         // `/runs?state=needs-person&since=12h`.
-        ["runs"] => runs::content(tracker, &call.query)?,
+        .route("/runs", get(runs_page))
         // `GET /runs/NAME` is the page of a run.
-        ["runs", run] => of_run(run, RunTab::Now)?,
+        .route("/runs/{run}", get(run_page))
         // `GET /runs/RUN/export` is the report, as `windlass export` writes it.
-        ["runs", run, "export"] => return export::download(tracker, tracker.resolve(run)?),
-        ["runs", run, tab] => of_run(run, RunTab::named(tab).ok_or_else(no_such_page)?)?,
-        _ => return Err(no_such_page()),
-    };
-    content.notice = answer::toast(&call.query);
-    Ok(layout::page(tracker, call, StatusCode::OK, &content))
+        .route("/runs/{run}/export", get(download_report))
+        // `GET /runs/RUN/export.jsonl` is the history as `windlass export` writes it. Each server
+        // signs with its own key.
+        .route("/runs/{run}/export.jsonl", get(download_history))
+        .route("/runs/{run}/freezes", get(freezes_page).post(change_freezes))
+        .route("/runs/{run}/{tab_or_action}", get(tab_page).post(act))
+        .method_not_allowed_fallback(not_found)
+        .fallback(not_found)
+}
+
+pub(crate) async fn not_found(page: PageRequest) -> Response {
+    page.respond(Err(no_such_page()))
+}
+
+async fn tonight_page(page: PageRequest) -> Response {
+    show(&page, Ok(tonight::content(&page.tracker)))
+}
+
+async fn clusters_page(page: PageRequest) -> Response {
+    show(&page, clusters::content(&page.tracker, &page.query))
+}
+
+async fn runs_page(page: PageRequest) -> Response {
+    show(&page, runs::content(&page.tracker, &page.query))
+}
+
+async fn run_page(page: PageRequest, Path(run): Path<String>) -> Response {
+    show(&page, run_content(&page, &run, RunTab::Now))
+}
+
+async fn tab_page(page: PageRequest, Path((run, tab)): Path<(String, String)>) -> Response {
+    let tab = RunTab::named(&tab).ok_or_else(no_such_page);
+    show(&page, tab.and_then(|tab| run_content(&page, &run, tab)))
+}
+
+async fn download_report(page: PageRequest, Path(run): Path<String>) -> Response {
+    page.respond(export::download(&page.tracker, &run))
+}
+
+async fn download_history(page: PageRequest, Path(run): Path<String>) -> Response {
+    page.respond(export::signed(&page.tracker, &run).await)
+}
+
+async fn freezes_page(page: PageRequest, Path(run): Path<String>) -> Response {
+    page.respond(freezes::respond(&page, &run, None).await)
+}
+
+async fn change_freezes(
+    page: PageRequest,
+    Path(run): Path<String>,
+    FormFields(form): FormFields,
+) -> Response {
+    page.respond(freezes::respond(&page, &run, Some(form)).await)
+}
+
+async fn act(
+    page: PageRequest,
+    Path((run, action)): Path<(String, String)>,
+    FormFields(form): FormFields,
+) -> Response {
+    page.respond(submit(&page, &run, &action, form).await)
+}
+
+fn run_content(page: &PageRequest, run: &str, tab: RunTab) -> Result<PageContent, Failure> {
+    let current = page.tracker.run(page.tracker.resolve(run)?)?;
+    run::content(&page.tracker, &current, tab, &page.query, None)
+}
+
+/// Renders the content, with the confirmation that a form's redirect has put into the query.
+fn show(page: &PageRequest, content: Result<PageContent, Failure>) -> Response {
+    page.respond(content.map(|mut content| {
+        content.notice = answer::toast(&page.query);
+        page.render(StatusCode::OK, &content)
+    }))
 }
 
 async fn submit(
-    tracker: &Tracker,
-    call: &HttpCall,
+    page: &PageRequest,
     run: &str,
     action: &str,
-) -> Result<HttpReply, Failure> {
+    mut form: Params,
+) -> Result<Response, Failure> {
+    let tracker = &page.tracker;
     let run = tracker.resolve(run)?;
-    let mut form = Params::parse(&call.body);
     // A line of a list has one value, for both the cluster and what was shown of it.
     let chosen = form.get("chosen").map(str::to_owned);
     if let Some((digest, cluster)) = chosen.as_deref().and_then(|it| it.split_once(' ')) {
@@ -74,10 +128,10 @@ async fn submit(
     let (mut failure, status) = match sent {
         Ok(Ok(done)) => {
             let query = answer::query(&current, &done);
-            return redirect(&match form.get("back") {
+            return Ok(redirect(&match form.get("back") {
                 Some("tonight") => format!("/?{query}"),
                 _ => format!("/runs/{run}?{query}"),
-            });
+            }));
         }
         Ok(Err(failure)) if failure.kind == FailureClass::Usage => (failure, StatusCode::CONFLICT),
         Ok(Err(failure)) | Err(failure) => {
@@ -86,9 +140,9 @@ async fn submit(
         }
     };
     failure.next = current.watched.hints.complete(&failure.next);
-    let mut content = run::content(tracker, &current, RunTab::Now, call, Some(&form))?;
+    let mut content = run::content(tracker, &current, RunTab::Now, &page.query, Some(&form))?;
     content.notice = answer::refusal(&failure, &form, &answer::news(tracker, &current, &form));
-    Ok(layout::page(tracker, call, status, &content))
+    Ok(page.render(status, &content))
 }
 
 /// The outer failure is that of an incomplete form, and the inner one is the run's refusal.
@@ -134,13 +188,6 @@ async fn pause(
     Ok(lines.join("\n"))
 }
 
-pub(super) fn redirect(to: &str) -> Result<HttpReply, Failure> {
-    let location = HeaderValue::from_str(to).map_err(|_| no_such_page())?;
-    let mut answer = reply(StatusCode::SEE_OTHER, "text/plain; charset=utf-8", "");
-    answer.headers_mut().insert(LOCATION, location);
-    Ok(answer)
-}
-
-pub(super) fn no_such_page() -> Failure {
+fn no_such_page() -> Failure {
     Failure::not_found("there is no such page", "check the address")
 }

@@ -18,7 +18,7 @@ use super::times::{ClusterTime, moment};
 use super::widgets::NAME_WIDTH;
 use super::{changes, export, freezes, logbook, now, plan, raw, text, timeline};
 use crate::access::RunRights;
-use crate::call::{HttpCall, Params};
+use crate::call::Params;
 use crate::tracker::{TrackedRun, Tracker};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -53,7 +53,7 @@ pub(super) fn content(
     tracker: &Tracker,
     run: &TrackedRun,
     tab: RunTab,
-    call: &HttpCall,
+    query: &Params,
     refused: Option<&Params>,
 ) -> Result<PageContent, Failure> {
     let id = run.state().run;
@@ -67,7 +67,6 @@ pub(super) fn content(
         rights: RunRights::of(tracker, run),
         refused,
     };
-    let query = &call.query;
     let inner = match tab {
         RunTab::Now => now::tab(&forms, &details, &explanation),
         RunTab::Timeline => {

@@ -26,6 +26,7 @@ mod pod;
 mod receiver;
 mod reload;
 mod roles;
+mod routing;
 mod simulated;
 mod storm;
 mod tokens;

@@ -5,7 +5,6 @@
 
 mod access;
 mod api;
-mod call;
 mod clusters;
 mod drivers;
 mod files;
@@ -13,6 +12,7 @@ mod http;
 mod metrics;
 pub mod notify;
 mod page;
+mod params;
 mod server;
 mod steer;
 #[cfg(test)]

@@ -29,7 +29,7 @@ use windlass_workflows::fleet::{ClusterAction, ClusterOverride, split_member_gat
 use self::approval::submit;
 use self::worker::{hand_to_worker, vouch_for_caller};
 use crate::access::{Role, RunRights};
-use crate::call::Params;
+use crate::params::Params;
 use crate::tracker::{TrackedRun, Tracker};
 
 pub(crate) use self::calendar::CalendarRequest;

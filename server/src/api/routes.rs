@@ -27,8 +27,8 @@ use windlass_workflows::fleet::FleetHistory;
 
 use super::error::{HttpError, JSON};
 use super::files;
-use crate::call::Params;
 use crate::clusters;
+use crate::params::Params;
 use crate::steer::ahead::GateRequest;
 use crate::steer::pause::PauseRequest;
 use crate::steer::{self, CalendarRequest, Steering};

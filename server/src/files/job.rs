@@ -23,7 +23,7 @@ use super::outcome::{FileJob, FileOutcome, as_refusal, mark};
 use super::view::FileView;
 use super::{FileWork, ServedFiles};
 use crate::access::{Caller, Role};
-use crate::call::Params;
+use crate::params::Params;
 use crate::steer::worker::vouch_for_caller;
 use crate::tracker::Tracker;
 

@@ -11,9 +11,9 @@ use super::login::TokenLogin;
 use super::origin::{Initiator, is_private_host, is_shared_host, single};
 use super::visit::Visit;
 use crate::api::HttpError;
-use crate::call::{FormFields, Params};
 use crate::page::login::{LoginForm, onward};
 use crate::page::redirect;
+use crate::params::{FormFields, Params};
 
 /// Handles the login form. On the proxy's listener, the user is logged in already.
 pub(super) async fn log_in(

@@ -12,7 +12,7 @@ use super::login::{SessionCookie, Visitor};
 use super::origin::Initiator;
 use super::site::Site;
 use crate::api::HttpError;
-use crate::call::Params;
+use crate::params::Params;
 
 /// A request for one of our hosts.
 pub(super) struct Visit {

@@ -16,7 +16,7 @@ use windlass_workflows::fleet::ClusterAction;
 
 use super::text;
 use super::widgets::NAME_WIDTH;
-use crate::call::Params;
+use crate::params::Params;
 use crate::steer::Steering;
 use crate::steer::pause::{PauseAnswer, PauseFate};
 use crate::tracker::{TrackedRun, Tracker};

@@ -12,7 +12,7 @@ use windlass_runner::{Failure, FailureClass};
 
 use super::form::PostForm;
 use super::text;
-use crate::call::Params;
+use crate::params::Params;
 use crate::tracker::{TrackedRun, Tracker};
 
 const TEXT_WIDTH: usize = 800;

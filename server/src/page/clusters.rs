@@ -14,8 +14,8 @@ use super::layout::PageContent;
 use super::times::ClusterTime;
 use super::widgets::{self, NAME_WIDTH};
 use super::{freezes, text};
-use crate::call::Params;
 use crate::clusters::{self, KnownCluster};
+use crate::params::Params;
 use crate::tracker::Tracker;
 
 const PER_PAGE: usize = 100;

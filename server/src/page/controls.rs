@@ -19,7 +19,7 @@ use super::form::{FormChoice, FormKind, PostForm};
 use super::times::ClusterTime;
 use super::{changes, text, widgets};
 use crate::access::{Role, RunRights};
-use crate::call::Params;
+use crate::params::Params;
 use crate::steer::{cluster_digest, state_digest, takes_notes_after_end};
 use crate::tracker::TrackedRun;
 

@@ -19,8 +19,8 @@ use super::request::{PageRequest, redirect};
 use super::text;
 use super::times::ClusterTime;
 use super::widgets::{self, NAME_WIDTH};
-use crate::call::{FormFields, Params};
 use crate::files::{self, FileAction, FilePlan, FileStage, FileView, PlanConsent};
+use crate::params::{FormFields, Params};
 use crate::tracker::Tracker;
 
 /// After it, the page follows the job by itself.

@@ -14,7 +14,7 @@ use windlass_runner::current_user;
 
 use super::text;
 use crate::access::Caller;
-use crate::call::Params;
+use crate::params::Params;
 
 /// A test sends each of these from a browser.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

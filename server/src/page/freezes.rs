@@ -21,7 +21,7 @@ use super::times::moment;
 use super::widgets::NAME_WIDTH;
 use super::{answer, text};
 use crate::access::Caller;
-use crate::call::Params;
+use crate::params::Params;
 use crate::steer::freeze::{ClusterFreezes, FreezeAnswer, LENGTHS, may_freeze};
 use crate::tracker::{TrackedRun, Tracker, freezable};
 

@@ -16,7 +16,7 @@ use windlass_runner::{Failure, is_file_missing, step_detail};
 
 use super::times::{clock, day, moment};
 use super::{step, text, widgets};
-use crate::call::Params;
+use crate::params::Params;
 use crate::tracker::Tracker;
 
 const PER_PAGE: usize = 200;

@@ -15,7 +15,7 @@ use windlass_workflows::{Plan, PlannedStep};
 
 use super::times::{ClusterTime, moment};
 use super::{text, widgets};
-use crate::call::Params;
+use crate::params::Params;
 
 const PER_PAGE: usize = 200;
 

@@ -9,7 +9,7 @@ use windlass_history::report::run_details::RunDetails;
 use windlass_runner::Failure;
 
 use super::{text, widgets};
-use crate::call::Params;
+use crate::params::Params;
 
 const PER_PAGE: usize = 25;
 

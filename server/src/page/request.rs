@@ -9,7 +9,7 @@ use http::request::Parts;
 use windlass_runner::Failure;
 
 use super::layout::{self, PageContent, status_of};
-use crate::call::Params;
+use crate::params::Params;
 use crate::tracker::Tracker;
 
 /// A request for a page, from a user who is logged in.

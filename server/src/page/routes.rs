@@ -12,7 +12,7 @@ use super::layout::{PageContent, status_of};
 use super::request::{PageRequest, redirect};
 use super::run::{self, RunTab};
 use super::{answer, changes, clusters, export, files, freezes, runs, tonight};
-use crate::call::{FormFields, Params};
+use crate::params::{FormFields, Params};
 use crate::steer::ahead::GateRequest;
 use crate::steer::pause::{PauseFate, PauseRequest};
 use crate::steer::{self, Steering};

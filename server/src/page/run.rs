@@ -18,7 +18,7 @@ use super::times::{ClusterTime, moment};
 use super::widgets::NAME_WIDTH;
 use super::{changes, export, freezes, logbook, now, plan, raw, text, timeline};
 use crate::access::RunRights;
-use crate::call::Params;
+use crate::params::Params;
 use crate::tracker::{TrackedRun, Tracker};
 
 #[derive(Clone, Copy, PartialEq, Eq)]

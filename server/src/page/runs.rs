@@ -13,7 +13,7 @@ use windlass_runner::{Failure, is_named};
 
 use super::layout::PageContent;
 use super::{text, widgets};
-use crate::call::Params;
+use crate::params::Params;
 use crate::tracker::{TrackedRun, Tracker};
 
 const PER_PAGE: usize = 100;

@@ -21,7 +21,7 @@ use windlass_runner::Failure;
 use super::glance::StateLabel;
 use super::text;
 use super::times::{ClusterTime, moment};
-use crate::call::Params;
+use crate::params::Params;
 use crate::tracker::{TrackedRun, Tracker};
 
 /// Long enough for a cluster's id and for the context names that `oc login` makes.

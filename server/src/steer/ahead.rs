@@ -16,7 +16,7 @@ use windlass_workflows::fleet::{MemberState, member_gate};
 use super::worker::vouch_for_caller;
 use super::{READ_AGAIN, Steering, flag, missing, same_plan, send, within_limit};
 use crate::access::RunRights;
-use crate::call::Params;
+use crate::params::Params;
 use crate::tracker::{TrackedRun, Tracker};
 
 /// More clusters than this are counted in an answer.

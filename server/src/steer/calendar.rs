@@ -6,7 +6,7 @@ use windlass_runner::{CalendarEdit, ChangeAuthor, Failure};
 use super::worker::vouch_for_caller;
 use super::{changed, missing, state_digest, within_limit};
 use crate::access::{Role, RunRights};
-use crate::call::Params;
+use crate::params::Params;
 use crate::tracker::Tracker;
 
 pub(crate) struct CalendarRequest {

@@ -12,7 +12,7 @@ use windlass_runner::{Failure, FailureClass, user_request};
 use super::approval::submit;
 use super::{changed, children, missing, state_digest, within_limit};
 use crate::access::{Role, RunRights};
-use crate::call::Params;
+use crate::params::Params;
 use crate::tracker::{TrackedRun, Tracker};
 
 pub(crate) struct PauseRequest<'a> {

@@ -13,10 +13,10 @@ use windlass_runner::Failure;
 
 use super::fleet;
 use super::rows::{self, RowKind, TimelineRow};
-use crate::call::Params;
 use crate::page::scale::{TimeScale, TimeSpan, length, merged, percent};
 use crate::page::times::{ClusterTime, day, hour_and_minute};
 use crate::page::{text, widgets};
+use crate::params::Params;
 
 const PER_PAGE: usize = 150;
 const EXPECTED_ROWS: usize = 100;

@@ -193,7 +193,7 @@ impl DryRunner {
     fn record(&mut self, event: Event) -> Record {
         match &event {
             Event::ChangeHeld { key, text, .. } => {
-                self.note(DryRunStep::Hold { key: key.clone(), text: text.clone() }, self.now)
+                self.note(DryRunStep::Hold { key: key.clone(), text: text.clone() }, self.now);
             }
             Event::ChangeGivenBack { key, .. } => {
                 self.note(DryRunStep::GiveBack { key: key.clone() }, self.now);

@@ -278,7 +278,7 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
             app.ui.data(&plan_text::text(&plan, outline, layout))?;
         }
         Format::Json | Format::Yaml => {
-            app.ui.value(&plan_text::value(plan, outline).map_err(|e| unwritable(&e))?)?
+            app.ui.value(&plan_text::value(plan, outline).map_err(|e| unwritable(&e))?)?;
         }
     }
     if let Err(failure) = prepared.refuse_blocked_as_printed() {

@@ -13,7 +13,7 @@ pub(crate) fn run(app: &App) -> Outcome {
     let arch = std::env::consts::ARCH;
     match app.ui.format {
         Format::Table if app.ui.verbose() => {
-            app.ui.data(&format!("windlass {version} ({os}, {arch})\n"))?
+            app.ui.data(&format!("windlass {version} ({os}, {arch})\n"))?;
         }
         Format::Table => app.ui.data(&format!("windlass {version}\n"))?,
         Format::Json | Format::Yaml => app.ui.value(

@@ -73,14 +73,14 @@ impl OpenRun {
                 a.phase = Phase::Began;
             }),
             Event::ActivityRetryScheduled { command, attempt, error, due_at } => {
-                self.retry_scheduled(*command, *attempt, error, *due_at)
+                self.retry_scheduled(*command, *attempt, error, *due_at);
             }
             Event::ActivityInDoubt { command, attempt, .. } => self.with_activity(*command, |a| {
                 a.attempt = *attempt;
                 a.phase = Phase::InDoubt;
             }),
             Event::ActivityProbed { command, verdict, .. } => {
-                self.outcome_checked(*command, *verdict)
+                self.outcome_checked(*command, *verdict);
             }
             Event::ActivityCompleted { command, .. }
             | Event::ActivityFailed { command, .. }

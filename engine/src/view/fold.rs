@@ -206,7 +206,7 @@ impl RunView {
                 self.change(*command, |step| {
                     step.error = Some(error.clone());
                     step.state = StepState::RetryDue { due_at: *due_at };
-                })
+                });
             }
             Event::ActivityInDoubt { command, .. } => {
                 self.change(*command, |step| step.state = StepState::InDoubt);
@@ -217,7 +217,7 @@ impl RunView {
                     if *verdict == OutcomeVerdict::DidNotHappen {
                         step.state = StepState::Running;
                     }
-                })
+                });
             }
             Event::ActivityCompleted { command, output, evidence, .. } => {
                 self.change(*command, |step| {

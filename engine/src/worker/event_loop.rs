@@ -131,14 +131,14 @@ impl Worker {
         self.wake_for(&message)?;
         match message {
             Message::AttemptEnded { run, command, number, result } => {
-                self.on_attempt_ended(run, command, number, result)
+                self.on_attempt_ended(run, command, number, result);
             }
             Message::Inquiry(answered) => self.on_inquiry(*answered)?,
             Message::OutcomeCheckEnded { run, command, number, result } => {
-                self.on_outcome_check_ended(run, command, number, result)
+                self.on_outcome_check_ended(run, command, number, result);
             }
             Message::Progress { run, command, text, details } => {
-                self.on_progress(run, command, text, details)
+                self.on_progress(run, command, text, details);
             }
             Message::Observed { run, payload } => self.on_observed(run, payload),
             Message::Request { request, reply } => self.on_request(&request, reply)?,
@@ -370,7 +370,7 @@ impl Worker {
         }
         match &command.kind {
             CommandKind::Activity(_) => {
-                self.after.push(PostCommit::Attempt { run, command: command.id })
+                self.after.push(PostCommit::Attempt { run, command: command.id });
             }
             CommandKind::Timer { due_at, .. } => {
                 self.deadlines.insert(*due_at, run, command.id, Due::Timer);

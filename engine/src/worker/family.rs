@@ -58,7 +58,7 @@ impl Worker {
                 self.fail(parent, command, 1, ActivityError::permanent("child-exists", message));
             }
             Some(StoredRun { state: OpenRun { ended: Some(end), .. }, .. }) => {
-                self.end_child_step(parent, command, end)
+                self.end_child_step(parent, command, end);
             }
             Some(_) => {}
         }

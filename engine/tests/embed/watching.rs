@@ -59,10 +59,10 @@ async fn steps_run_in_spans_and_are_counted_once() {
             Metric::RunStarted { workflow, .. } => echoed.push(workflow),
             Metric::StepRetried { step, code, .. } => echoed.push(format!("{step} {code}")),
             Metric::StepEnded { step, ok, duration, .. } => {
-                echoed.push(format!("{step} {ok} {}", duration.as_secs()))
+                echoed.push(format!("{step} {ok} {}", duration.as_secs()));
             }
             Metric::RunEnded { status, duration, .. } => {
-                echoed.push(format!("{status} {}", duration.as_secs()))
+                echoed.push(format!("{status} {}", duration.as_secs()));
             }
             _ => {}
         });

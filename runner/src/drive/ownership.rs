@@ -272,7 +272,7 @@ impl Ownership {
             Ok(Ok(ReleaseOutcome::Lost(lost))) => return Some(lost),
             Ok(Ok(ReleaseOutcome::LeftToExpire)) => runner.report(RunnerEvent::LeaseKept),
             Ok(Err(error)) => {
-                runner.report(RunnerEvent::LeaseNotReleased { cause: &error.to_string() })
+                runner.report(RunnerEvent::LeaseNotReleased { cause: &error.to_string() });
             }
             Err(_) => runner.report(RunnerEvent::LeaseNotReleased { cause: "no answer" }),
         }

@@ -36,7 +36,7 @@ impl Runner {
         match timeout(ANSWER_LIMIT, asked).await {
             Ok(Ok(None)) => {}
             Ok(Ok(Some(cause))) => {
-                self.report(RunnerEvent::RoundsNotAllowed { run: run.run, cause: &cause })
+                self.report(RunnerEvent::RoundsNotAllowed { run: run.run, cause: &cause });
             }
             unknown => tracing::debug!(?unknown, "the login's rights could not be read"),
         }

@@ -149,7 +149,7 @@ impl WaveGate {
                 match all.iter_mut().find(|it| it.wave == wave.name && it.gate == gate) {
                     Some(known) => known.clusters.push(cluster),
                     None => {
-                        all.push(Self { wave: wave.name.clone(), gate, clusters: vec![cluster] })
+                        all.push(Self { wave: wave.name.clone(), gate, clusters: vec![cluster] });
                     }
                 }
             }

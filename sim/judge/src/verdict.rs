@@ -111,7 +111,7 @@ impl Findings {
                 self.overruns.add(rollout.clone(), line);
             }
             Ok(Pass::Excused(excuse)) => {
-                self.excused.push(Excused { what: what.to_string(), excuse: *excuse })
+                self.excused.push(Excused { what: what.to_string(), excuse: *excuse });
             }
             Err(why) => self.violations.add(format!("{group} {why}"), format!("{what} {why}")),
         }

@@ -131,7 +131,9 @@ impl KubeOvn {
         let Some(pod) = self.pod(node) else { return };
         match &self.model {
             Some(model) => {
-                Database::BOTH.into_iter().for_each(|database| model.hang(&pod, database, hangs))
+                for database in Database::BOTH {
+                    model.hang(&pod, database, hangs);
+                }
             }
             None => self.backend.suspend(&pod, hangs),
         }

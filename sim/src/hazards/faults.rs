@@ -122,7 +122,7 @@ mod tests {
         let seen = Faults::read(text).and_then(|faults| faults.scenario(&shape));
         match (seen, expect) {
             (Ok(scenario), Ok((name, faults))) => {
-                assert_eq!((scenario.name.as_str(), scenario.world.len()), (name, faults))
+                assert_eq!((scenario.name.as_str(), scenario.world.len()), (name, faults));
             }
             (Err(error), Err(text)) => assert!(error.to_string().contains(text), "{error}"),
             (seen, expect) => assert_eq!(seen.is_ok(), expect.is_ok(), "{text}: {seen:?}"),

@@ -106,7 +106,7 @@ pub(super) const ALL: &[Hazard] = &[
         },
     ),
     hazard(95, "two members of shop's etcd are on one management node", |shape| {
-        target(shape, "shop").crowded_etcd = true
+        target(shape, "shop").crowded_etcd = true;
     }),
     hazard(96, "the hypershift operator does not run", |shape| {
         managed(shape);
@@ -119,7 +119,7 @@ pub(super) const ALL: &[Hazard] = &[
         overlay(shape, stopped);
     }),
     hazard(97, "the registry lacks every release that shop could be updated to", |shape| {
-        managed(shape).stale_mirror = true
+        managed(shape).stale_mirror = true;
     }),
     hazard(98, "a node of shop degrades in its in-place update", |shape| {
         let pool = first_pool(shape);

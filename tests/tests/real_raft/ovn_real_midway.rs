@@ -87,10 +87,14 @@ impl InjectFault {
             MemberFault::Hang => self.kube_ovn.suspend(self.node, on),
             MemberFault::Kill if !on => {}
             MemberFault::Kill => {
-                Database::BOTH.iter().for_each(|database| self.kube_ovn.crash(self.node, *database))
+                for database in Database::BOTH {
+                    self.kube_ovn.crash(self.node, database);
+                }
             }
             MemberFault::CutOff => {
-                Database::BOTH.iter().for_each(|database| self.cut(*database, on))
+                for database in Database::BOTH {
+                    self.cut(database, on);
+                }
             }
         }
     }

@@ -109,7 +109,7 @@ fn check(what: &str, lossy: bool, damage: impl FnOnce(&Path)) -> Vec<RecoveryNot
             // Lost acknowledged events can't always be reconstructed. The run then parks, and
             // repeats nothing.
             Event::RunParked { .. } if lossy => {
-                assert!(baseline.starts_with(&effects), "{what}: the cluster saw {effects:?}")
+                assert!(baseline.starts_with(&effects), "{what}: the cluster saw {effects:?}");
             }
             // Or it waits in the checks of a hop that is over, with the health check resumed.
             _ if lossy && is_waiting => {

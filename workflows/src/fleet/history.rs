@@ -106,7 +106,7 @@ impl FleetHistory {
             }
             Event::GateApproved { gate, .. } => self.answered(gate, MemberEvent::Approved, now),
             Event::GateRejected { gate, by, reason, .. } => {
-                self.answered(gate, MemberEvent::rejected(by, reason.as_deref()), now)
+                self.answered(gate, MemberEvent::rejected(by, reason.as_deref()), now);
             }
             _ => {}
         }

@@ -86,7 +86,7 @@ impl<'a> ClusterCapacity<'a> {
             });
             match fit {
                 Some(index) => {
-                    tried[index].1.iter_mut().zip(needed).for_each(|(free, need)| *free -= need)
+                    tried[index].1.iter_mut().zip(needed).for_each(|(free, need)| *free -= need);
                 }
                 None => lacking.push((pod, self.why(pod, tie))),
             }

@@ -298,7 +298,7 @@ pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> CheckOutcome {
         match check.status.phase.as_str() {
             "Remediating" => found.block([format!("{name} is remediating a node")]),
             _ if state.is_paused_by_us() => {
-                found.warn([format!("{name} is still paused by an earlier run: {requests}")])
+                found.warn([format!("{name} is still paused by an earlier run: {requests}")]);
             }
             _ if !state.pause_requests.is_empty() => {
                 found.warn([format!("{name} is already paused: {requests}")]);
@@ -355,7 +355,8 @@ pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> CheckOutcome {
                 found.warn((days < MARGIN_DAYS).then(|| format!("{text}; its renewal is overdue")));
             }
             days if days < needed => {
-                found.block([format!("{text}; pools may stay paused for {} days", plan.pause_days)])
+                found
+                    .block([format!("{text}; pools may stay paused for {} days", plan.pause_days)]);
             }
             days if days < NOTEWORTHY_DAYS => found.warn([text]),
             _ => {}

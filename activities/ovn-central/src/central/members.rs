@@ -294,7 +294,7 @@ mod tests {
             match expect {
                 Ok(operations) => assert_eq!(decided, Ok(operations)),
                 Err(part) => {
-                    assert!(decided.as_ref().is_err_and(|why| why.contains(part)), "{decided:?}")
+                    assert!(decided.as_ref().is_err_and(|why| why.contains(part)), "{decided:?}");
                 }
             }
         };

@@ -152,7 +152,7 @@ impl<'a> WaveSelection<'a> {
             };
             match problem {
                 Some(problem) => {
-                    self.problems.push(format!("wave {}: node {name} {problem}", wave.name))
+                    self.problems.push(format!("wave {}: node {name} {problem}", wave.name));
                 }
                 None => self.take(wave, name),
             }

@@ -39,10 +39,12 @@ fn poison(value: &mut Value, field: &str, is_chosen: &dyn Fn(&str) -> bool, with
             text.push_str(with);
         }
         Value::Array(items) => {
-            items.iter_mut().for_each(|item| poison(item, field, is_chosen, with))
+            for item in items {
+                poison(item, field, is_chosen, with);
+            }
         }
         Value::Object(fields) => {
-            fields.iter_mut().for_each(|(field, value)| poison(value, field, is_chosen, with))
+            fields.iter_mut().for_each(|(field, value)| poison(value, field, is_chosen, with));
         }
         Value::String(_) | Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }

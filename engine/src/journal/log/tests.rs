@@ -256,7 +256,7 @@ fn missing_renamed_or_corrupt_segments_are_damage() {
         spoil(dir.path());
         match open(dir.path(), 1_000).map(|opened| opened.cut) {
             Err(JournalError::Corrupt { record: r, segment: s, .. }) => {
-                assert_eq!((r, s.as_str()), (record, segment))
+                assert_eq!((r, s.as_str()), (record, segment));
             }
             other => panic!("{other:?}"),
         }

@@ -59,7 +59,7 @@ impl FaultyDirectories {
                 Undo::MadeDirectory(dir) => fs::remove_dir_all(dir).unwrap(),
                 Undo::NamedFile(file) => fs::remove_file(file).unwrap(),
                 Undo::WroteData(file) => {
-                    fs::File::options().write(true).open(file).unwrap().set_len(0).unwrap()
+                    fs::File::options().write(true).open(file).unwrap().set_len(0).unwrap();
                 }
             }
         }

@@ -41,7 +41,7 @@ fn assert_refuses_conflicts_and_gaps(open: Open<'_>) {
         let events: Vec<_> = seqs.iter().map(|seq| event(run(3), *seq)).collect();
         match journal.append(&events) {
             Err(JournalError::Conflict { run: of, expected, found }) => {
-                assert_eq!((of, expected, found), (run(3), wanted, free))
+                assert_eq!((of, expected, found), (run(3), wanted, free));
             }
             other => panic!("{seqs:?}: {other:?}"),
         }

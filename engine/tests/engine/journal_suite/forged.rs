@@ -196,7 +196,7 @@ fn swapped_dropped_or_forged_records_are_detected() {
     check("swapped", 4, "found record 5 where 4 should be", 3, &|records| records.swap(3, 4));
     check("dropped", 4, "found record 5 where 4 should be", 3, &|records| drop(records.remove(3)));
     check("doubled", 5, "found record 4 where 5 should be", 4, &|records| {
-        records.insert(4, records[3].clone())
+        records.insert(4, records[3].clone());
     });
     // Checksums can't catch the following: a reader accepts them, but `verify` does not.
     check("replaced", 5, chain, 9, &|records| {

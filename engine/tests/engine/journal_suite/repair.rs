@@ -217,10 +217,10 @@ fn only_runs_that_may_have_lost_events_are_paused() {
     };
     let all = "at least: 3: 1..1, 1: 2..4, 2: 2..4 ended, 5: 0..1";
     check("a flipped bit", "these: 1: 2..4, 2: 2..4 ended, 5: 0..1", &[1, 2], &|bytes| {
-        bytes[begins(8) + 97] ^= 4
+        bytes[begins(8) + 97] ^= 4;
     });
     check("the last record flipped", "at least: 3: 1..1, 1: 3..3, 5: 1..1", &[3, 1, 5], &|bytes| {
-        bytes[begins(12) + 97] ^= 4
+        bytes[begins(12) + 97] ^= 4;
     });
     check(
         "the end cut off too",

@@ -93,7 +93,7 @@ impl RecheckLog {
             Event::GateApproved { gate, by, in_advance: false, .. }
                 if gate.starts_with(DESPITE_GATE) =>
             {
-                self.on_approval(gate, by, record.at)
+                self.on_approval(gate, by, record.at);
             }
             Event::GateRejected { gate, .. } if gate.starts_with(DESPITE_GATE) => {
                 for key in self.asked(record.at) {

@@ -61,7 +61,7 @@ pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         }
         WorldFault::ScaledDown { node, .. } => scale_down(cx, &node_name(node)),
         WorldFault::VmsStarted { node, count, migration_minutes, .. } => {
-            start_vms(cx, &node_name(node), *count, *migration_minutes)
+            start_vms(cx, &node_name(node), *count, *migration_minutes);
         }
         WorldFault::WorkloadAdded { .. }
         | WorldFault::WorkloadRedeployed { .. }
@@ -80,7 +80,7 @@ pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
             cx.shared.republish(|graph| graph.set_risk(from, to, risk, *applies));
         }
         WorldFault::ClockJump { hours, .. } => {
-            cx.store.clock().jump(crate::clock::minutes(hours * 60.0).num_milliseconds())
+            cx.store.clock().jump(crate::clock::minutes(hours * 60.0).num_milliseconds());
         }
         WorldFault::RaftCut { node, .. }
         | WorldFault::RaftHangs { node, .. }

@@ -131,7 +131,7 @@ impl VirtualMachines {
                 let usual = cx.in_seconds(self.rng.range(COPY_SECONDS));
                 migration.copied = Some(migration.takes.map_or(usual, |it| cx.now + it));
                 cx.modify(&VIRTUALMACHINEINSTANCEMIGRATIONS, Some(&key.0), &migration.name, |m| {
-                    m["status"]["phase"] = json!("Running")
+                    m["status"]["phase"] = json!("Running");
                 });
             }
             Some(at) if at <= cx.now => {

@@ -219,7 +219,7 @@ fn validate(cx: &HostedContext<'_>, spec: &Value) -> Vec<String> {
     match cx.get(&VELERO_BACKUPS, OADP, name) {
         Some(backup) => errors.extend(location_error(cx, text(&backup, "/spec/storageLocation"))),
         None => {
-            errors.push(format!("Error retrieving backup: backups.velero.io {name:?} not found"))
+            errors.push(format!("Error retrieving backup: backups.velero.io {name:?} not found"));
         }
     }
     errors

@@ -153,7 +153,7 @@ impl OutsideProgram for PlaybookProgram {
                  to target.\n",
             ),
             (None, Some(_)) => {
-                exit(&end, 0, "PLAY [upgrade nodes]\nskipping: no hosts matched\n\nPLAY RECAP\n")
+                exit(&end, 0, "PLAY [upgrade nodes]\nskipping: no hosts matched\n\nPLAY RECAP\n");
             }
         }
     }

@@ -75,7 +75,7 @@ fn hours_of(cluster: &TestCluster, wanted: &str) -> Vec<u32> {
     for record in cluster.history() {
         match record.event {
             Event::ActivityScheduled { command, activity, .. } if activity == wanted => {
-                commands.push(command)
+                commands.push(command);
             }
             Event::ActivityCompleted { command, .. } if commands.contains(&command) => {
                 hours.push(record.at.to_datetime().hour());

@@ -374,7 +374,7 @@ const LATE: &[(&str, &str, u64, Cause)] = &[
         });
     }),
     ("access", "pool-shop-b! pool-shop-a! move! etcd-replace! etcd-restore!", 0, |it| {
-        forbid(it, "patch", "nodepools.hypershift.openshift.io")
+        forbid(it, "patch", "nodepools.hypershift.openshift.io");
     }),
     ("pool-size", "pool-shop-a", 0, |it| {
         edit_pool(it, "shop-a", |pool| {

@@ -154,7 +154,7 @@ fn away(append: u64, minutes: u64, worker: Worker) {
         let cluster = test_cluster();
         match worker {
             Worker::Lives => {
-                begin(&cluster, cut(&cluster, append, stretch)).await.expect("the worker runs")
+                begin(&cluster, cut(&cluster, append, stretch)).await.expect("the worker runs");
             }
             Worker::DiesInTheMiddle => {
                 let died = async {

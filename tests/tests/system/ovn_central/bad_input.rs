@@ -143,7 +143,7 @@ fn invalid_additions_and_replacements(out: &str, new: &str) -> Vec<BadInput> {
             suspend(cluster, &["control-plane-1"]);
         }),
         add("a cluster that is short of a member, and a new one", new, |cluster| {
-            suspend(cluster, &["control-plane-1"])
+            suspend(cluster, &["control-plane-1"]);
         }),
         replace("NODE_IPS with an address more", out, new, |cluster| {
             set_env(

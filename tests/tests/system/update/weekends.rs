@@ -126,7 +126,7 @@ async fn fix(cluster: &TestCluster) {
             }
         }
         RunOutcome::Parked(_) => {
-            cluster.send(Action::Unpark).expect("the journal works").expect("it is parked")
+            cluster.send(Action::Unpark).expect("the journal works").expect("it is parked");
         }
         RunOutcome::Completed
         | RunOutcome::Failed(_)

@@ -53,7 +53,7 @@ fn forbidden_read_is_not_checked_and_names_the_permission() {
         facts.denied = OptionalRead::Unreadable(why);
     });
     check("rendered-configs", "rendered configurations", |facts, why| {
-        facts.unrendered = OptionalRead::Unreadable(why)
+        facts.unrendered = OptionalRead::Unreadable(why);
     });
     check("etcd", "the operator of etcd", |facts, why| {
         facts.etcd = OptionalRead::Unreadable(why);
@@ -62,7 +62,7 @@ fn forbidden_read_is_not_checked_and_names_the_permission() {
         facts.etcd_endpoints = OptionalRead::Unreadable(why);
     });
     check("installed-operators", "installed operators", |facts, why| {
-        facts.installed = OptionalRead::Unreadable(why)
+        facts.installed = OptionalRead::Unreadable(why);
     });
     check("alerts", "alerts", |facts, why| {
         facts.alerts = OptionalRead::Unreadable(why);

@@ -94,7 +94,7 @@ impl<'a> Merger<'a> {
             }
             Value::Object(patch) => self.object(map.entry(key).or_insert(Value::Null), patch)?,
             Value::Array(items) => {
-                self.list(map.entry(key).or_insert_with(|| Value::Array(Vec::new())), items)?
+                self.list(map.entry(key).or_insert_with(|| Value::Array(Vec::new())), items)?;
             }
             Value::Bool(_) | Value::Number(_) | Value::String(_) => {
                 _ = map.insert(key.to_owned(), value.clone());

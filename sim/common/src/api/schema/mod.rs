@@ -59,7 +59,7 @@ pub(super) fn prune(r: &ResourceType, object: &mut Value, stored: Option<&Value>
         match (key.as_str(), fields.get(key.as_str())) {
             ("apiVersion" | "kind", _) => {}
             ("metadata", _) => {
-                retain(value, |key| METADATA.contains(&key), stored, "metadata", &mut unknown)
+                retain(value, |key| METADATA.contains(&key), stored, "metadata", &mut unknown);
             }
             (_, Some(schema)) => schema.prune(value, stored, key, &mut unknown),
             (_, None) => {}

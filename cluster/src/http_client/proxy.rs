@@ -141,6 +141,15 @@ impl ProxyServer {
             _ => return Err(format!("{setting} must start with http://, https:// or socks5://")),
         };
         let authority = url.authority().ok_or_else(invalid)?;
+        // A `/`, `?` or `#` in a password ends the authority early, and makes the user the host.
+        if whole.matches('@').count() != authority.as_str().matches('@').count() {
+            return Err(format!("{}; percent-encode its user and password", invalid()));
+        }
+        // `Uri` accepts any text as a port, and then reports that there is none.
+        let server = authority.as_str().rsplit('@').next().unwrap_or_default();
+        if authority.host().is_empty() || url.port().is_none() && server != authority.host() {
+            return Err(invalid());
+        }
         let credentials = authority.as_str().rsplit_once('@').map(|(credentials, _)| {
             let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
             let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
@@ -253,6 +262,14 @@ mod tests {
             ("https://ana:se@cret@[fd00::1]/", Ok("https://[fd00::1]")),
             ("socks5h://ana:secret@jump", Ok("socks5h://jump:1080")),
             ("http://ana:sec ret@proxy", Err("HTTPS_PROXY is not a valid proxy address")),
+            ("proxy:31x8", Err("HTTPS_PROXY is not a valid proxy address")),
+            ("ana:secret@proxy:99999", Err("HTTPS_PROXY is not a valid proxy address")),
+            (
+                "http://ana:1234/secret@proxy:3128",
+                Err(
+                    "HTTPS_PROXY is not a valid proxy address; percent-encode its user and password",
+                ),
+            ),
             (
                 "socks4://ana:secret@jump",
                 Err("HTTPS_PROXY must start with http://, https:// or socks5://"),

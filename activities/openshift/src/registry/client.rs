@@ -77,11 +77,9 @@ impl RegistryError {
 
     fn unreachable(origin: &str, cause: &str) -> Self {
         let host = origin.split_once("://").map_or(origin, |(_, host)| host);
-        let advice = if cause.contains("certificate") {
-            "; name its CA with --registry-ca FILE"
-        } else {
-            ""
-        };
+        // A CA does not help with a certificate that has expired, or that is for another name.
+        let lacks_ca = ["UnknownIssuer", "CaUsedAsEndEntity"].iter().any(|it| cause.contains(it));
+        let advice = if lacks_ca { "; name its CA with --registry-ca FILE" } else { "" };
         let message = format!("{host} can't be reached from this machine: {cause}{advice}");
         Self::new(RegistryErrorKind::Unreachable, message)
     }
@@ -445,6 +443,24 @@ async fn send_patiently(
             }
             (Err(error), Some(_)) if matches!(error.failure, CallFailure::Lost(_)) => {}
             (outcome, _) => return outcome.map_err(|error| why_unanswered(&error.failure)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_ca_is_suggested_only_if_it_could_help() {
+        for (cause, suggests_ca) in [
+            ("invalid peer certificate: UnknownIssuer", true),
+            ("invalid peer certificate: Other(OtherError(CaUsedAsEndEntity))", true),
+            ("invalid peer certificate: certificate expired", false),
+            ("invalid peer certificate: certificate not valid for name \"mirror\"", false),
+        ] {
+            let message = RegistryError::unreachable("https://mirror", cause).message;
+            assert_eq!(message.contains("--registry-ca"), suggests_ca, "{message}");
         }
     }
 }

@@ -38,6 +38,9 @@ impl FromStr for FieldPath {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim().strip_circumfix('{', '}').map_or(text, str::trim);
+        if text.starts_with("range ") {
+            return Err("a template can't be used. Write a single path, as in items[*].name".into());
+        }
         let below_root = text.strip_prefix(['$', '@']).filter(|it| it.starts_with(['.', '[']));
         let mut rest = below_root.unwrap_or(text);
         let mut segments = Vec::new();
@@ -167,7 +170,8 @@ mod tests {
             ("{['metadata.name']}", "Write it without brackets"),
             ("items[0]name", "`name` can't follow a closing bracket"),
             (r#"{.status.phase}{"\n"}"#, "can't contain `}`"),
-            ("{range .items[*]}{.name}{end}", "can't follow a closing bracket"),
+            ("{range .items[*]}", "a template can't be used"),
+            ("{range .items[*]}{.name}{end}", "a template can't be used"),
             ("jsonpath={.status.phase}", "can't contain `{`"),
             (".items | length", "can't contain `|`"),
             ("metadata.annotations.example.com/key", "Write a key that contains dots as in"),

@@ -1,7 +1,7 @@
 //! Connects to a cluster from a kubeconfig, and reconnects when the login expires mid-run.
 
 mod access;
-mod certificate;
+pub(crate) mod certificate;
 pub(crate) mod client_source;
 pub(crate) mod compression;
 pub(crate) mod error;

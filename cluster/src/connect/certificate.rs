@@ -9,19 +9,22 @@ use rustls::pki_types::UnixTime;
 const EXPIRED: &str = "its certificate expired on ";
 const NOT_YET: &str = "its certificate is not valid before ";
 const OTHER_NAME: &str = "its certificate is for ";
-const UNKNOWN: &str = "its certificate is signed by an authority that is not trusted";
+
+/// The cause of a failed request if naming the server's CA would help.
+pub const UNKNOWN_AUTHORITY: &str = "its certificate is signed by an authority that is not trusted";
 
 /// The certificate problem that caused an error, if any.
 pub(crate) fn fault(error: &(dyn Error + 'static)) -> Option<String> {
     let mut cause = Some(error);
     while let Some(error) = cause {
-        // An I/O error does not expose its inner error as its source.
-        let inner = error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref);
-        let tls = error.downcast_ref::<rustls::Error>().or_else(|| inner?.downcast_ref());
-        if let Some(rustls::Error::InvalidCertificate(fault)) = tls {
+        if let Some(rustls::Error::InvalidCertificate(fault)) = error.downcast_ref() {
             return described(fault);
         }
-        cause = error.source();
+        // An I/O error does not expose its inner error as its source, and a TLS error is in two.
+        cause = match error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref) {
+            Some(inner) => Some(inner),
+            None => error.source(),
+        };
     }
     None
 }
@@ -46,7 +49,9 @@ fn described(fault: &CertificateError) -> Option<String> {
     // A CA with the same name but another key is a different CA.
     let is_unknown =
         [CertificateError::UnknownIssuer, CertificateError::BadSignature].contains(fault);
-    is_unknown.then(|| UNKNOWN.to_owned())
+    // rustls has no variant for the self-signed certificate that `openssl req -x509` creates.
+    let is_own_ca = fault.to_string().contains("CaUsedAsEndEntity");
+    (is_unknown || is_own_ca).then(|| UNKNOWN_AUTHORITY.to_owned())
 }
 
 /// The remedy for a certificate problem.

@@ -34,6 +34,7 @@ use self::connection::{Connector, Stream, boxed};
 use self::proxy::ProxyProtocol;
 pub use self::proxy::{ProxyRules, ProxyServer, Route};
 pub use self::tls::{TlsSettings, Trust, certificates, key_pair};
+pub use crate::connect::certificate::UNKNOWN_AUTHORITY;
 use crate::connect::error::root_cause;
 
 /// A running server accepts a connection immediately.

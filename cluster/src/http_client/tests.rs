@@ -94,8 +94,8 @@ async fn a_self_signed_certificate_is_accepted_if_it_is_named_valid_and_for_the_
         (&good, file("good", &good), None),
         (&good, good.trust(), None),
         (&expired, Trust::Unverified, None),
-        (&good, other.trust(), Some("certificate")),
-        (&good, Trust::System, Some("certificate")),
+        (&good, other.trust(), Some(UNKNOWN_AUTHORITY)),
+        (&good, Trust::System, Some(UNKNOWN_AUTHORITY)),
         (&expired, file("expired", &expired), Some("its certificate expired on 2020-12-31")),
         (&other, file("other", &other), Some("is for other.test, not for 127.0.0.1")),
     ] {
@@ -106,7 +106,10 @@ async fn a_self_signed_certificate_is_accepted_if_it_is_named_valid_and_for_the_
         .await;
         match refusal {
             None => assert_eq!(status, Ok(StatusCode::OK)),
-            Some(refusal) => assert!(status.unwrap_err().contains(refusal) && head.is_none()),
+            Some(refusal) => {
+                let error = status.unwrap_err();
+                assert!(error.contains(refusal) && head.is_none(), "{error}");
+            }
         }
     }
 }

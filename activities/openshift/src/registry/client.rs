@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use http::{HeaderValue, Method, StatusCode, header};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
-use windlass_cluster::http_client::Trust;
+use windlass_cluster::http_client::{Trust, UNKNOWN_AUTHORITY};
 use windlass_cluster::http_get::why_unanswered;
 use windlass_cluster::outside::{Service, ServiceResponse};
 use windlass_cluster::{CallFailure, Cluster};
@@ -78,7 +78,7 @@ impl RegistryError {
     fn unreachable(origin: &str, cause: &str) -> Self {
         let host = origin.split_once("://").map_or(origin, |(_, host)| host);
         // A CA does not help with a certificate that has expired, or that is for another name.
-        let lacks_ca = ["UnknownIssuer", "CaUsedAsEndEntity"].iter().any(|it| cause.contains(it));
+        let lacks_ca = cause.contains(UNKNOWN_AUTHORITY);
         let advice = if lacks_ca { "; name its CA with --registry-ca FILE" } else { "" };
         let message = format!("{host} can't be reached from this machine: {cause}{advice}");
         Self::new(RegistryErrorKind::Unreachable, message)
@@ -454,10 +454,9 @@ mod tests {
     #[test]
     fn a_ca_is_suggested_only_if_it_could_help() {
         for (cause, suggests_ca) in [
-            ("invalid peer certificate: UnknownIssuer", true),
-            ("invalid peer certificate: Other(OtherError(CaUsedAsEndEntity))", true),
-            ("invalid peer certificate: certificate expired", false),
-            ("invalid peer certificate: certificate not valid for name \"mirror\"", false),
+            (UNKNOWN_AUTHORITY, true),
+            ("its certificate expired on 2020-12-31 00:00 UTC", false),
+            ("its certificate is for other.test, not for mirror", false),
         ] {
             let message = RegistryError::unreachable("https://mirror", cause).message;
             assert_eq!(message.contains("--registry-ca"), suggests_ca, "{message}");

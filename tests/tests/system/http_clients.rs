@@ -235,7 +235,8 @@ async fn the_api_server_and_openstack_obey_the_proxy_variables() {
     let (proxy, cloud) = (Recorder::start(None).await, Recorder::start(None).await);
     // `127.1` resolves to loopback, but is not a name that is always exempt from proxies.
     let api = format!("127.1:{}", served.server.address().port());
-    let keystone = format!("127.1:{}", cloud.address.port());
+    // TLS needs a valid host name, which only the proxy would resolve.
+    let keystone = format!("keystone.localhost:{}", cloud.address.port());
     let kubeconfig = fs::read_to_string(served.server.kubeconfig())
         .unwrap()
         .replace(&served.server.address().to_string(), &api)

@@ -5,13 +5,12 @@ use std::ops::Deref;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
-use serde_json::json;
 use tokio::process::Child;
 use windlass_sim::shape::{MirrorShape, PoolShape};
 use windlass_sim::{ClusterShape, Sim, SimServer};
 use windlass_tests::command::records;
 use windlass_tests::mirror::{
-    PASSWORD, RealRegistry, SignedRelease, USER, Workstation, encoded_login, real_oc,
+    PASSWORD, RealRegistry, SignedRelease, Workstation, encoded_login, real_oc,
 };
 use windlass_tests::{Fixture, TIMEOUT, serve, windlass};
 
@@ -68,19 +67,9 @@ impl MirrorSite {
              while [ -e sprung ]; do sleep 0.05; done\nexec '{}' \"$@\"\n",
             real_oc().display()
         );
-        // Both windlass and oc get the credentials for the source from a helper.
-        let credentials = json!({"Username": USER, "Secret": PASSWORD});
-        let helper = format!("#!/bin/sh\ncat >/dev/null\necho '{credentials}'\n");
-        let auth_file = json!({
-            "auths": {&mirror.host: {"auth": encoded_login(PASSWORD)}},
-            "credHelpers": {&source.host: "source"},
-        });
-        site.write("auth.json", auth_file.to_string());
-        for (name, script) in [("bin/oc", script), ("bin/docker-credential-source", helper)] {
-            site.write(name, script);
-            let executable = std::fs::Permissions::from_mode(0o755);
-            std::fs::set_permissions(site.path(name), executable).expect("it is ours");
-        }
+        site.write("bin/oc", script);
+        let executable = std::fs::Permissions::from_mode(0o755);
+        std::fs::set_permissions(site.path("bin/oc"), executable).expect("it is ours");
         let site = Self { sim, mirror, _server: server, workstation: site };
         Some((site, source, release))
     }

@@ -199,7 +199,8 @@ fn silence_untrusted_certificates_and_proxies_fail_without_the_address() {
     receiver.answer("silent", &[SILENCE]);
     // Loopback, but not by a name that is exempt from proxies.
     let forwarded = receiver.url("forwarded").replace("127.0.0.1", "127.1");
-    let behind_proxy = receiver.url("proxied").replace("http://127.0.0.1", "https://127.1");
+    let behind_proxy =
+        receiver.url("proxied").replace("http://127.0.0.1", "https://chat.localhost");
     let plain_proxy = HookReceiver::start();
     let mut served = Served::new();
     served.env("HTTPS_PROXY", proxy.address.to_string());
@@ -219,7 +220,7 @@ fn silence_untrusted_certificates_and_proxies_fail_without_the_address() {
     await_log(&served, "can't notify untrusted (gate");
     await_log(&served, "can't notify proxied (gate");
     assert!(untrusted.all().is_empty() && receiver.posts("proxied").is_empty());
-    assert_eq!(proxy.all()[0].path, format!("127.1:{}", receiver.address.port()));
+    assert_eq!(proxy.all()[0].path, format!("chat.localhost:{}", receiver.address.port()));
     // An unencrypted request needs no tunnel.
     assert_eq!(poll("a forwarded request", || plain_proxy.all().first().cloned()).path, forwarded);
     assert!(!served.log().contains(URL_SECRET), "{}", served.log());

@@ -11,8 +11,8 @@ pub struct NodeIndex {
     homes: Vec<Option<usize>>,
     /// By pool and rendered configuration.
     groups: BTreeMap<(usize, String), NodeGroup>,
-    /// By name.
-    ungrouped: BTreeMap<String, Arc<Node>>,
+    /// The other nodes by name, each with its pool.
+    ungrouped: BTreeMap<String, (Arc<Node>, Option<usize>)>,
 }
 
 /// The nodes of one pool that are [at rest](Node::is_at_rest) at one configuration, are fit,
@@ -65,18 +65,21 @@ impl NodeIndex {
             let group = self.groups.entry(key).or_default();
             group.0.insert(rank(node.name()), node.clone());
         } else {
-            self.ungrouped.insert(node.name().to_owned(), node.clone());
+            self.ungrouped.insert(node.name().to_owned(), (node.clone(), home));
         }
     }
 
-    pub(crate) fn groups_of(&self, pool: usize) -> Vec<(&str, &NodeGroup)> {
-        let own = (pool, String::new())..(pool + 1, String::new());
-        let groups = self.groups.range(own);
-        groups.map(|((_, config), group)| (config.as_str(), group)).collect()
+    pub(crate) fn nodes_of(&self, pool: usize) -> PoolNodes<'_> {
+        let groups = self.groups.range((pool, String::new())..(pool + 1, String::new()));
+        let ungrouped = self.ungrouped.values().filter(|(_, home)| *home == Some(pool));
+        PoolNodes {
+            groups: groups.map(|((_, config), group)| (config.as_str(), group)).collect(),
+            ungrouped: ungrouped.map(|(node, _)| &**node).collect(),
+        }
     }
 
-    pub(crate) fn ungrouped(&self) -> &BTreeMap<String, Arc<Node>> {
-        &self.ungrouped
+    pub(crate) fn ungrouped(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.ungrouped.values().map(|(node, _)| node)
     }
 }
 

@@ -178,23 +178,21 @@ impl Snapshot {
 
     /// The nodes that are not [at rest](Node::is_at_rest), by name. A large cluster has few.
     pub fn restless_nodes(&self) -> impl Iterator<Item = &Node> {
-        self.ungrouped_nodes().filter(|node| !node.is_at_rest())
-    }
-
-    fn ungrouped_nodes(&self) -> impl Iterator<Item = &Node> {
-        let index = self.index.as_deref();
-        let nodes = index.map_or(&*self.nodes, NodeIndex::ungrouped);
-        nodes.values().map(Arc::as_ref)
+        let nodes: Box<dyn Iterator<Item = &Arc<Node>> + Send> = match self.index.as_deref() {
+            Some(index) => Box::new(index.ungrouped()),
+            None => Box::new(self.nodes.values()),
+        };
+        nodes.map(Arc::as_ref).filter(|node| !node.is_at_rest())
     }
 
     /// The same nodes as [`Snapshot::nodes_of`], without a visit to those that are alike.
     pub fn pool_nodes(&self, pool: &MachineConfigPool) -> PoolNodes<'_> {
-        let indexed = self.index.as_deref().zip(self.position_of(pool));
-        let is_inside = |node: &&Node| self.home(node).is_some_and(|it| it.name() == pool.name());
-        PoolNodes {
-            groups: indexed.map_or_else(Vec::new, |(index, position)| index.groups_of(position)),
-            ungrouped: self.ungrouped_nodes().filter(is_inside).collect(),
+        if let Some((index, position)) = self.index.as_deref().zip(self.position_of(pool)) {
+            return index.nodes_of(position);
         }
+        let is_inside = |node: &&Node| self.home(node).is_some_and(|it| it.name() == pool.name());
+        let nodes = self.nodes.values().map(Arc::as_ref);
+        PoolNodes { groups: Vec::new(), ungrouped: nodes.filter(is_inside).collect() }
     }
 
     /// The nodes of a pool, by the machine-config operator's own rule: a control-plane node is in

@@ -281,7 +281,10 @@ impl Node {
 
     fn mco(&self, key: &str) -> &str {
         let mut annotations = self.metadata.annotations.iter().flatten();
-        let found = annotations.find(|(name, _)| name.strip_prefix(MCO) == Some(key));
+        // Most names have the same prefix, so their lengths tell them apart sooner.
+        let length = MCO.len() + key.len();
+        let found = annotations
+            .find(|(name, _)| name.len() == length && name.strip_prefix(MCO) == Some(key));
         found.map_or("", |(_, value)| value)
     }
 }

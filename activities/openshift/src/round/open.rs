@@ -194,7 +194,7 @@ impl OpenRound {
             ..Snapshot::default()
         };
         let image = self.seen.read_image(cluster, &snapshot).await?;
-        let pool = self.seen.round(&snapshot, &image)?.pool.clone();
+        let pool = self.seen.pool_in(&snapshot)?.clone();
         let is_closed = pool.spec.paused && pool.is_observed()
             || rolls_by_hand(&pool)
             || self.is_guarded && guard::refuses(cluster, &pool).await?;

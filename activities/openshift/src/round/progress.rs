@@ -88,10 +88,16 @@ impl PoolProgress {
         snapshot: &'a Snapshot,
         image: &'a PoolImage,
     ) -> Result<Round<'a>, ActivityError> {
-        let pool = snapshot.pool(&self.pool).ok_or_else(|| {
+        Ok(Round::toward(snapshot, self.pool_in(snapshot)?, Some(image)))
+    }
+
+    pub(super) fn pool_in<'a>(
+        &self,
+        snapshot: &'a Snapshot,
+    ) -> Result<&'a MachineConfigPool, ActivityError> {
+        snapshot.pool(&self.pool).ok_or_else(|| {
             ActivityError::transient("not-found", format!("pool {} is gone", self.pool))
-        })?;
-        Ok(Round::toward(snapshot, pool, Some(image)))
+        })
     }
 
     /// The image of the target that the pool has in this snapshot.

@@ -42,11 +42,14 @@ impl From<Hashes> for Vec<u32> {
 
 /// FNV-1a. Open runs have its results in their histories, so it must never change.
 pub(super) fn hash_of(parts: &[&str]) -> u32 {
+    const PRIME: u32 = 0x0100_0193;
     let mut hash = 0x811c_9dc5_u32;
     for part in parts {
-        for byte in part.bytes().chain([0]) {
-            hash = (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+        for &byte in part.as_bytes() {
+            hash = (hash ^ u32::from(byte)).wrapping_mul(PRIME);
         }
+        // A zero byte ends each part.
+        hash = hash.wrapping_mul(PRIME);
     }
     hash
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::accept::Accept;
@@ -85,13 +86,14 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
             reply::json(200, &table(r, rows, &selected, &meta, now))
         }
         Accept::Metadata => {
+            let text = |it: &&Arc<Value>| store.metadata_texts.of_part(it, &PartialObject::of(it));
             let list = ListBody {
                 kind: "PartialObjectMetadataList".to_owned(),
                 api_version: "meta.k8s.io/v1".to_owned(),
                 metadata: meta,
-                items: selected.iter().map(|it| PartialObject::of(it)).collect(),
+                items: selected.iter().map(text).collect(),
             };
-            reply::json(200, &list)
+            list.reply()
         }
         Accept::Object => {
             let list = ListBody {
@@ -100,19 +102,25 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
                 metadata: meta,
                 items: selected.iter().map(|it| store.texts.of(it)).collect(),
             };
-            let items: usize = list.items.iter().map(|it| it.get().len() + 1).sum();
-            reply::large_json(items + 1_000, &list)
+            list.reply()
         }
     })
 }
 
 #[derive(serde::Serialize)]
 #[serde(rename_all = "camelCase")]
-struct ListBody<Item> {
+struct ListBody {
     kind: String,
     api_version: String,
     metadata: Value,
-    items: Vec<Item>,
+    items: Vec<Arc<RawValue>>,
+}
+
+impl ListBody {
+    fn reply(&self) -> Reply {
+        let items: usize = self.items.iter().map(|it| it.get().len() + 1).sum();
+        reply::large_json(items + 1_000, self)
+    }
 }
 
 /// The selectors of a request for a collection; a name in the path selects too.

@@ -33,6 +33,7 @@ pub struct Store {
     pub disruptions: DisruptionLog,
     pub reach: NodeReach,
     pub(crate) texts: Arc<ObjectTexts>,
+    pub(crate) metadata_texts: Arc<ObjectTexts>,
 }
 
 #[derive(Debug)]
@@ -190,6 +191,7 @@ impl Store {
             disruptions: DisruptionLog::default(),
             reach: NodeReach::default(),
             texts: Arc::default(),
+            metadata_texts: Arc::default(),
         }
     }
 

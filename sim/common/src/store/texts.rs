@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use serde::Serialize;
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
 
@@ -44,6 +45,11 @@ struct ObjectText {
 
 impl ObjectTexts {
     pub(crate) fn of(&self, object: &Arc<Value>) -> Arc<RawValue> {
+        self.of_part(object, object)
+    }
+
+    /// The text of a part of the object. One cache must always be asked for the same part.
+    pub(crate) fn of_part(&self, object: &Arc<Value>, part: &impl Serialize) -> Arc<RawValue> {
         let mut known = self.0.lock();
         let address = Arc::as_ptr(object).addr();
         if let Some(found) = known.by_address.get(&address) {
@@ -53,7 +59,7 @@ impl ObjectTexts {
         if known.new > SWEEP_AFTER {
             known.sweep();
         }
-        let text: Arc<RawValue> = to_raw_value(object).expect("a JSON tree can be written").into();
+        let text: Arc<RawValue> = to_raw_value(part).expect("a JSON tree can be written").into();
         let entry = ObjectText { text: text.clone(), object: Arc::downgrade(object) };
         known.by_address.insert(address, entry);
         text

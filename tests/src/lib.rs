@@ -43,5 +43,5 @@ pub use proof::{
     finish_in_a_pause, on_paused_time, overtake_every_wait, recover_from_every_fault,
     repeat_every_activity, set_stop, stop_at_every_append, undo_every_change,
 };
-pub use sample::{prove_cases, proving_all, sample_of_cases};
+pub use sample::{prove_cases, proving_all, sample_of_cases, sample_unless_soaking};
 pub use seeds::{Seeds, seeds, soaking};

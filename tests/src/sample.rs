@@ -6,10 +6,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use windlass_sim::Rng;
 
 use crate::proof::on_paused_time;
-use crate::seeds::seeds;
+use crate::seeds::{seeds, soaking};
 
 /// The default number of cases for each proof.
-const SAMPLE: usize = 3;
+const SAMPLE: usize = 2;
 
 /// `WINDLASS_PROOFS` is `all`, or the number of cases for each proof.
 fn sample_size() -> usize {
@@ -75,6 +75,13 @@ fn prove_sample<T>(
 /// For a test with many costly cases: twice a proof's sample, and all of them in `tests/soak`.
 pub fn sample_of_cases<T>(cases: impl IntoIterator<Item = T>) -> Vec<T> {
     sample(cases.into_iter().collect(), sample_size().saturating_mul(2), seeds(1).next())
+}
+
+/// For cases that all test one behaviour, such as the points at which a run is cut off. Returns
+/// `size` of them in `tests/run`, and all of them in the release check.
+pub fn sample_unless_soaking<T>(size: usize, cases: impl IntoIterator<Item = T>) -> Vec<T> {
+    let size = if soaking() { usize::MAX } else { size };
+    sample(cases.into_iter().collect(), size, seeds(1).next())
 }
 
 /// The gates to draw cases from. Each costs a run, so a default sample has only one.

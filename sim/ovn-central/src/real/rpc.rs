@@ -1,6 +1,6 @@
 //! JSON-RPC queries to a server's control socket and client port.
 
-use std::io::{self, Read, Write};
+use std::io::{self, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -67,9 +67,8 @@ pub(super) fn leads(address: Ipv4Addr, database: Database, limit: Duration) -> b
 fn ask(stream: &mut (impl Read + Write), method: &str, params: &Value) -> io::Result<Value> {
     let request = json!({"id": 1, "method": method, "params": params});
     stream.write_all(request.to_string().as_bytes())?;
-    for message in
-        serde_json::Deserializer::from_reader(stream).into_iter::<Value>().take(MAX_MESSAGES)
-    {
+    let messages = serde_json::Deserializer::from_reader(BufReader::new(stream));
+    for message in messages.into_iter::<Value>().take(MAX_MESSAGES) {
         let message = message.map_err(io::Error::from)?;
         if message["id"] == 1 && message.get("method").is_none() {
             return Ok(message);

@@ -16,7 +16,7 @@ use windlass_sim::containers::Output;
 use windlass_sim::ovn_central::real::RealRaft;
 use windlass_sim::ovn_central::{Backend, Database, Dialed, Health, Member};
 
-const STATUS: &str = "cluster/status";
+const STATUS_METHODS: [&str; 2] = ["cluster/status", "ovsdb-server/get-db-storage-status"];
 
 const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 
@@ -38,17 +38,17 @@ impl DirectStatus {
         self.sockets.lock()
     }
 
-    async fn status(self, pod: String, database: Database) -> Option<Output> {
+    async fn status(self, pod: String, database: Database, method: &str) -> Option<Output> {
         let server = (pod.clone(), database);
         let socket = self.sockets().get(&server).cloned();
         if let Some(socket) = socket {
-            let answer = tokio::time::timeout(ANSWERS_WITHIN, ask(&socket, database)).await;
+            let answer = tokio::time::timeout(ANSWERS_WITHIN, ask(&socket, database, method)).await;
             if let Ok(Some(status)) = answer {
                 return Some(Output::success(status));
             }
             self.sockets().remove(&server);
         }
-        let output = self.raft.exec(&pod, status_command(database)).await?;
+        let output = self.raft.exec(&pod, status_command(database, method)).await?;
         if output.code == 0 {
             // The caller has a time limit for one command.
             tokio::spawn(async move {
@@ -73,13 +73,13 @@ fn appctl(database: Database, command: &[&str]) -> Vec<String> {
     words.into_iter().map(str::to_owned).collect()
 }
 
-fn status_command(database: Database) -> Vec<String> {
-    appctl(database, &[STATUS, database.schema()])
+fn status_command(database: Database, method: &str) -> Vec<String> {
+    appctl(database, &[method, database.schema()])
 }
 
-async fn ask(socket: &Path, database: Database) -> Option<String> {
+async fn ask(socket: &Path, database: Database, method: &str) -> Option<String> {
     let mut stream = UnixStream::connect(socket).await.ok()?;
-    let request = json!({"id": 0, "method": STATUS, "params": [database.schema()]}).to_string();
+    let request = json!({"id": 0, "method": method, "params": [database.schema()]}).to_string();
     stream.write_all(request.as_bytes()).await.ok()?;
     let mut reply = Vec::with_capacity(4096);
     while stream.read_buf(&mut reply).await.ok()? > 0 {
@@ -117,10 +117,13 @@ impl Backend for DirectStatus {
     }
 
     fn exec(&self, pod: &str, words: Vec<String>) -> BoxFuture<'static, Option<Output>> {
-        let is_asked = |database: &Database| words == status_command(*database);
-        match Database::BOTH.into_iter().find(is_asked) {
-            Some(database) => self.clone().status(pod.to_owned(), database).boxed(),
-            None => self.raft.exec(pod, words),
+        for database in Database::BOTH {
+            for method in STATUS_METHODS {
+                if words == status_command(database, method) {
+                    return self.clone().status(pod.to_owned(), database, method).boxed();
+                }
+            }
         }
+        self.raft.exec(pod, words)
     }
 }

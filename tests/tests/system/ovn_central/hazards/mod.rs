@@ -137,7 +137,7 @@ impl<'a> HazardTrial<'a> {
                 parts,
             ));
         }
-        let most_without_ovs = self.watch_ovs();
+        let most_without_ovs = (self.case.hazard == 58).then(|| self.watch_ovs());
         let ending = self.run().await;
         match self.case.comes {
             Refused(parts) | Stopped(parts) => {
@@ -166,11 +166,8 @@ impl<'a> HazardTrial<'a> {
             }
             Passes => wrong.extend(self.completion_errors(&ending).await),
         }
-        let most = most_without_ovs.load(Ordering::Relaxed);
-        wrong.extend(
-            (self.case.hazard == 58 && most > 1)
-                .then(|| format!("{most} nodes were without ovs-ovn at a time")),
-        );
+        let most = most_without_ovs.map_or(0, |most| most.load(Ordering::Relaxed));
+        wrong.extend((most > 1).then(|| format!("{most} nodes were without ovs-ovn at a time")));
         let misled = self
             .ovn()
             .kicks()

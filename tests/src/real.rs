@@ -26,7 +26,7 @@ use crate::fixture::{RunOutcome, TestCluster};
 use crate::raft::{DirectStatus, real_raft, until};
 use data::{rows, write};
 pub use quorum::watch_quorum;
-pub use together::{Case, try_all};
+pub use together::{Case, try_all, try_first};
 
 /// Kubernetes runs accelerated; the databases run in real time.
 const SPEED: f64 = 20.0;
@@ -326,7 +326,7 @@ impl RealOvnHarness {
 
     /// Skips a dead node's disk step, as an operator would, if it is open and has failed.
     async fn give_up_the_disk(&self) -> Result<()> {
-        let Some(state) = self.cluster.state().filter(|_| self.leaving.is_dead()) else {
+        let Some(state) = self.leaving.is_dead().then(|| self.cluster.state()).flatten() else {
             return Ok(());
         };
         let failed = |open: &OpenCommand| matches!(open, OpenCommand::Activity(one) if one.name == DISK && one.failures > 0);

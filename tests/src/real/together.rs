@@ -6,6 +6,8 @@ use anyhow::{Result, ensure};
 use futures::future::LocalBoxFuture;
 use parking_lot::Mutex;
 
+use crate::seeds::soaking;
+
 /// This many clusters keep two cores busy without missing election timeouts.
 const AT_ONCE: usize = 8;
 
@@ -41,6 +43,15 @@ pub fn try_all(cases: &[Case]) -> Result<()> {
     let failed = failed.into_inner();
     ensure!(failed.is_empty(), "{} failed:\n{}", failed.len(), failed.join("\n\n"));
     Ok(())
+}
+
+/// Runs the first `count` cases. The release check and `WINDLASS_CASE` use all cases.
+///
+/// # Errors
+/// Same as [`try_all`].
+pub fn try_first(count: usize, cases: &[Case]) -> Result<()> {
+    let all = soaking() || std::env::var_os("WINDLASS_CASE").is_some();
+    try_all(if all { cases } else { &cases[..count] })
 }
 
 fn alone(run: fn() -> LocalBoxFuture<'static, Result<()>>) -> Result<()> {

@@ -12,11 +12,19 @@ use windlass_engine::{Event, Record, RunId};
 use windlass_etcd::{EtcdOptions, EtcdStore};
 use windlass_tests::etcd::EtcdMembers;
 use windlass_tests::served::{Daemon, Served, poll, team, try_seldom, try_until};
+use windlass_tests::soaking;
 
 const UPDATE: [&str; 3] = ["eus-update", "--to", "4.18"];
 const FIRST_GATE: &str = "ack-hop-2";
-const SECOND_GATE: &str = "release-pool-infra";
-const THIRD_GATE: &str = "release-pool-worker";
+
+/// The gates after the first. Only the release check has an infra pool.
+fn pool_gates() -> &'static [&'static str] {
+    if soaking() {
+        &["release-pool-infra", "release-pool-worker"]
+    } else {
+        &["release-pool-worker"]
+    }
+}
 
 /// What a worker logs while it waits out the last writes of another.
 const SETTLING: &str = "may still take effect";
@@ -34,7 +42,7 @@ impl SharedSite {
         let etcd = EtcdMembers::start(1)?;
         let address = etcd.journal("night");
         let mut laptop = Served::new();
-        laptop.simulate(1, &["--nodes", "3+4"]);
+        laptop.simulate(1, &["--nodes", if soaking() { "3+4" } else { "3+2" }]);
         laptop.env("WINDLASS_JOURNAL", &address);
         let command = laptop.command(&[]);
         let mut variables = command.get_envs();
@@ -263,10 +271,10 @@ fn another_server_continues_the_run_and_the_notifications_of_one_that_was_killed
     poll("the same message", || site.sent("second", "gate").contains(&id).then_some(()));
 
     site.approve(run, FIRST_GATE);
-    site.await_gate(run, SECOND_GATE);
-    site.approve(run, SECOND_GATE);
-    site.await_gate(run, THIRD_GATE);
-    site.approve(run, THIRD_GATE);
+    for gate in pool_gates() {
+        site.await_gate(run, gate);
+        site.approve(run, gate);
+    }
     site.await_view(run, |view| view.state.ended.is_some());
     let end = site.history(run).pop().unwrap().event;
     assert!(matches!(end, Event::RunCompleted { .. }), "{end:?}");
@@ -340,10 +348,10 @@ fn a_frozen_server_that_wakes_up_leaves_the_cluster_to_its_successor() {
     // It may first miss its claim in etcd, or its lease in the cluster.
     await_text("has stopped and changed nothing since", || first.log());
     site.approve(run, FIRST_GATE);
-    site.await_gate(run, SECOND_GATE);
+    site.await_gate(run, pool_gates()[0]);
     site.assert_driven_by(run, &second);
     assert_eq!(site.resumptions(run), before + 1);
-    await_text(SECOND_GATE, || first.get(&format!("/api/v1/runs/{run}")).body);
+    await_text(pool_gates()[0], || first.get(&format!("/api/v1/runs/{run}")).body);
 }
 
 /// Returns what the one that succeeded has printed, up to the first gate.
@@ -390,7 +398,7 @@ fn without_a_server_one_start_drives_the_run_and_another_machine_resumes_it() {
     poll("the second gate", || {
         let view = RunView::fold(&site.history(run)).unwrap();
         let gate = view.open_gates().next().expect("it stopped at a gate");
-        if gate.name == SECOND_GATE {
+        if gate.name == pool_gates()[0] {
             return Some(());
         }
         site.approve(run, &gate.name);

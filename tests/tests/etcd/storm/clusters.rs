@@ -43,6 +43,7 @@ struct ClusterFront {
 pub(super) async fn start(
     dir: &Path,
     count: u64,
+    shape: &ClusterShape,
     seed: u64,
     workers: &WorkerPids,
 ) -> Vec<StormCluster> {
@@ -51,8 +52,7 @@ pub(super) async fn start(
     let mut entries = Vec::new();
     for number in 1..=count {
         let context = format!("sim-{number}");
-        let shape = ClusterShape { seed: seed * 100 + number, ..ClusterShape::default() };
-        let shape = shape.with_nodes("3+2").expect("it is a valid size");
+        let shape = ClusterShape { seed: seed * 100 + number, ..shape.clone() };
         let sim = Sim::start(shape, Scenario::default(), clock.clone()).expect("it can be built");
         let before = ClusterBaseline::of(&sim);
         let server = serve(&sim, &dir.join(&context)).await;

@@ -1,5 +1,6 @@
-//! Three workers update three clusters while they and three etcd members are disturbed at random.
-//! Once in each round etcd is restored from a snapshot, and a person recovers.
+//! Three workers update two clusters while they and three etcd members are disturbed at random.
+//! Once in each round etcd is restored from a snapshot, and a person recovers. The release check has
+//! three clusters, with workloads.
 //!
 //! `WINDLASS_STORM_SECONDS=3600` repeats rounds for an hour, with five clusters; `WINDLASS_SEED=N`
 //! is the first round's seed. A failed round keeps its files, and the next one begins. Odd seeds
@@ -17,8 +18,9 @@ mod workers;
 use std::panic::catch_unwind;
 use std::time::{Duration, Instant};
 
+use windlass_sim::ClusterShape;
 use windlass_tests::etcd::{EtcdMembers, EtcdSetup};
-use windlass_tests::seeds;
+use windlass_tests::{seeds, soaking};
 
 use tally::StormTally;
 
@@ -33,7 +35,13 @@ fn a_storm_loses_and_repeats_nothing() {
     let seconds = std::env::var("WINDLASS_STORM_SECONDS").ok();
     let duration = seconds.map(|text| Duration::from_secs(text.parse().expect("it is a number")));
     let weather = duration.map_or(SHORT_WEATHER, |all| all.min(LONG_WEATHER));
-    let clusters = if duration.is_some() { 5 } else { 3 };
+    let (clusters, workloads_per_node) = match duration {
+        Some(_) => (5, 8),
+        None if soaking() => (3, 8),
+        None => (2, 0),
+    };
+    let shape = ClusterShape { workloads_per_node, ..ClusterShape::default() };
+    let shape = shape.with_nodes("3+2").expect("it is a valid size");
     windlass_tests::windlass();
     let began = Instant::now();
     let mut total = StormTally::default();
@@ -44,7 +52,7 @@ fn a_storm_loses_and_repeats_nothing() {
         let dir = dir.expect("a temporary directory");
         let started = Instant::now();
         let outcome = catch_unwind(std::panic::AssertUnwindSafe(|| {
-            round::run(etcd, dir.path(), clusters, seed, weather)
+            round::run(etcd, dir.path(), clusters, &shape, seed, weather)
         }));
         let tally = outcome.unwrap_or_else(|_| {
             let mut tally = StormTally::default();

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
-use windlass_sim::Rng;
+use windlass_sim::{ClusterShape, Rng};
 use windlass_tests::etcd::EtcdMembers;
 
 use super::clusters::{self, WorkerPids};
@@ -22,13 +22,14 @@ pub(super) fn run(
     mut etcd: EtcdMembers,
     dir: &Path,
     count: u64,
+    shape: &ClusterShape,
     seed: u64,
     weather: Duration,
 ) -> StormTally {
     let journal = etcd.journal(PREFIX);
     let pids = WorkerPids::default();
     let runtime = tokio::runtime::Runtime::new().expect("a runtime starts");
-    let clusters = runtime.block_on(clusters::start(dir, count, seed, &pids));
+    let clusters = runtime.block_on(clusters::start(dir, count, shape, seed, &pids));
     let mut workers = ["worker-0", "worker-1", "worker-2"]
         .map(|name| StormWorker::new(dir, name, &etcd.addresses(), &pids));
     workers.iter_mut().for_each(StormWorker::await_serving);

@@ -302,6 +302,8 @@ impl EtcdMembers {
         // etcd takes ETCD_* variables as options.
         command
             .env_clear()
+            // Fewer garbage collections save processor time.
+            .env("GOGC", "400")
             .current_dir(self.home(index))
             .args(["--name", &format!("m{index}"), "--data-dir", "data"])
             .args(["--listen-client-urls", &listen])

@@ -102,9 +102,13 @@ impl Estate {
         })
     }
 
-    fn histories(&self) -> Histories {
+    fn store(&self) -> EtcdStore {
         let address = self.etcd.journal("team").parse().unwrap();
-        let store = EtcdStore::connect(&address, &EtcdOptions::default()).unwrap();
+        EtcdStore::connect(&address, &EtcdOptions::default()).unwrap()
+    }
+
+    fn histories(&self) -> Histories {
+        let store = self.store();
         let heads = store.heads().unwrap().into_iter();
         heads.map(|head| (head.run, store.history(head.run).unwrap())).collect()
     }
@@ -140,8 +144,14 @@ impl Estate {
 
     /// On a loaded machine a simulator can be too slow to accept an update; a person says retry.
     fn retry_where_the_simulator_lagged(&self) {
-        for (run, history) in self.histories() {
-            let view = RunView::fold(&history).unwrap();
+        let store = self.store();
+        for run in store.heads().unwrap().into_iter().map(|head| head.run) {
+            // The summary costs much less than the history.
+            let state = store.run(run).unwrap().unwrap().state;
+            if state.is_none_or(|state| state.open_gates().next().is_none()) {
+                continue;
+            }
+            let view = RunView::fold(&store.history(run).unwrap()).unwrap();
             let lagged = view.open_gates();
             for gate in lagged.filter(|gate| gate.text.contains("did not start the update")) {
                 self.laptop.succeed(&["approve", &run.to_string(), &gate.name]);
@@ -236,7 +246,7 @@ fn one_file_updates_each_cluster_once_whatever_happens_between_its_applications(
     assert_eq!(run_of(&estate.apply(&["--digest", digest])), first);
     estate.await_updated(4);
     // The other clusters don't wait for it.
-    try_until("the cordoned cluster to fail", || {
+    try_seldom("the cordoned cluster to fail", || {
         let rows = &estate.status(&first)["fleet"]["clusters"];
         let has_failed = rows[FAILS]["state"] == "failed";
         has_failed.then_some(()).ok_or_else(|| format!("{rows:#}"))

@@ -15,6 +15,7 @@ use windlass_sim::ClusterShape;
 use windlass_sim::ovn_central::KubeOvnShape;
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::CLUSTERVERSIONS;
+use windlass_tests::soaking;
 use windlass_workflows::fleet::{ClusterCount, RolloutStrategy, child_id};
 
 use super::scripted::{HOUR, MINUTE, tolerating};
@@ -131,33 +132,40 @@ async fn a_half_recorded_child_gets_its_approvals_and_plan_before_it_runs() {
     assert_eq!(plan.map(|plan| plan.digest), Some(member.plan));
 }
 
+/// Only the release check has all twenty.
 #[tokio::test(start_paused = true)]
 async fn of_twenty_clusters_the_faulty_ones_fail_untouched_and_hold_up_no_other() {
-    let mut clusters = SimulatedFleet::quick(20);
+    let (waves, at_once, [silent, degraded, busy]) =
+        if soaking() { ([1, 9, 10], 8, [5, 11, 14]) } else { ([1, 3, 3], 2, [2, 4, 5]) };
+    let count: usize = waves.iter().sum();
+    let mut clusters = SimulatedFleet::quick(count as u64);
     let strategy = RolloutStrategy {
-        max_concurrency: Some(ClusterCount::Number(8)),
+        max_concurrency: Some(ClusterCount::Number(at_once)),
         soft_failure_limit: true,
         ..tolerating(4)
     };
-    let input = clusters.plan(&[1, 9, 10], strategy).await;
-    clusters.sims[5].service().cut_off(true);
-    disturb(&clusters, 11);
+    let input = clusters.plan(&waves, strategy).await;
+    clusters.sims[silent].service().cut_off(true);
+    disturb(&clusters, degraded);
     clusters.update["pause_days"] = json!(15);
-    let other = clusters.start_alone(14, false).await;
+    let other = clusters.start_alone(busy, false).await;
     send(&clusters, other, Action::Pause).await;
     let fleet = clusters.start(input).await;
-    let before: Vec<_> = (0..20).map(|one| clusters.writes(one, fleet)).collect();
+    let before: Vec<_> = (0..count).map(|one| clusters.writes(one, fleet)).collect();
     finish(clusters.resume(Some(fleet)).await).await;
 
     let Some(RunEnd::Failed(error)) = clusters.state(fleet).ended else {
         panic!("{:?}", clusters.rows(fleet));
     };
-    assert!(error.starts_with("17 of 20 clusters done, 3 failed"), "{error}");
+    let summary = format!("{} of {count} clusters done, 3 failed", count - 3);
+    assert!(error.starts_with(&summary), "{error}");
     for (cluster, row) in clusters.rows(fleet).iter().enumerate() {
         let expect = match cluster {
-            5 => "failed no answer: ",
-            11 => "failed not started: cluster-update can't start on this cluster",
-            14 => &format!("failed not started: run {other:#}"),
+            _ if cluster == silent => "failed no answer: ",
+            _ if cluster == degraded => {
+                "failed not started: cluster-update can't start on this cluster"
+            }
+            _ if cluster == busy => &format!("failed not started: run {other:#}"),
             _ => "done",
         };
         assert!(row.starts_with(expect), "{cluster}: {row}");
@@ -274,12 +282,12 @@ async fn after_soak(clusters: &SimulatedFleet, damage: impl FnOnce()) -> String 
     let strategy = RolloutStrategy { min_success_seconds: 3600, ..tolerating(0) };
     let fleet = clusters.start(clusters.plan(&[1], strategy).await).await;
     let worker = clusters.resume(None).await;
-    let soaking = async {
+    let soaks = async {
         while clusters.rows(fleet) != ["soaking"] {
             sleep(20 * MINUTE).await;
         }
     };
-    timeout(20 * HOUR, soaking).await.unwrap();
+    timeout(20 * HOUR, soaks).await.unwrap();
     damage();
     finish(worker).await;
     clusters.rows(fleet).remove(0)

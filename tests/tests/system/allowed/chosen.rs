@@ -5,7 +5,7 @@ use windlass_sim::audit::AuditRecord;
 use windlass_sim::check::{paused_checks, paused_pools};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{MACHINECONFIGPOOLS, MACHINEOSCONFIGS, NODES};
-use windlass_tests::{assert_rule, on_paused_time};
+use windlass_tests::{assert_rule, on_paused_time, soaking};
 
 use super::changes::{self, apply, argument, assert_untainted, sorted_reboots};
 use super::rounds::{disturb, start};
@@ -64,8 +64,12 @@ async fn assert_each_once(cluster: &TestCluster, workers: usize) {
 /// upstream: daemon-obeys-annotations
 #[test]
 fn a_kill_between_any_two_writes_of_a_round_starts_no_further_node() {
-    for version in ["4.14.20", "4.18.4"] {
+    for (version, parity) in [("4.14.20", 0), ("4.18.4", 1)] {
         for (writes, started) in [(1, 0), (2, 0), (3, 0), (4, 1), (5, 2)] {
+            // In `tests/run`, the versions take turns.
+            if !soaking() && writes % 2 != parity {
+                continue;
+            }
             on_paused_time(async {
                 let cluster = with_slow_writes(version, 2).await;
                 let (sim, input) = (&cluster.sim, changes::input(false));

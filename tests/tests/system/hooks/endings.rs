@@ -172,7 +172,7 @@ async fn each_kind_runs_once_wherever_the_worker_dies() {
 #[tokio::test(start_paused = true)]
 async fn a_cancellation_undoes_exactly_the_hooks_that_ran() {
     let (first, second) = undisturbed().await;
-    for append in 1..first {
+    for append in windlass_tests::sample_unless_soaking(8, 1..first) {
         let what = format!("a cancellation at append {append}");
         let trial = HookTrial::new(FILE);
         trial.start(Some(append)).await;
@@ -184,7 +184,7 @@ async fn a_cancellation_undoes_exactly_the_hooks_that_ran() {
         assert_eq!(commands, ["once before", "once undo", "page failure"], "{what}");
         assert!(matches!(trial.posts("/jobs"), 0 | 2), "{what}");
     }
-    for append in 0..second - 1 {
+    for append in windlass_tests::sample_unless_soaking(6, 0..second - 1) {
         let trial = HookTrial::new(FILE);
         trial.start(None).await;
         trial.reject(STOP);

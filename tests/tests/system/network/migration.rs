@@ -284,7 +284,8 @@ fn extra_reboot_happens_once_despite_a_crash_at_any_append() {
         })
     };
     let (first, appends) = run(None);
-    for append in first.expect("pods are looked at")..appends {
+    let appends = first.expect("pods are looked at")..appends;
+    for append in windlass_tests::sample_unless_soaking(4, appends) {
         run(Some(append));
     }
 }

@@ -61,12 +61,13 @@ fn assert_one_reboot_request(simulated: &TestCluster) {
 }
 
 // Catches: Nova's request history is not checked; a host is abandoned after one failure.
-proofs!(by_nova, proof().quick(), assert_revert_pending_if_started);
+proofs!(by_nova, proof().quick_on("worker=1"), assert_revert_pending_if_started);
 
 /// Catches: Nova's request history is not checked.
 #[test]
 fn it_survives_the_loss_of_every_reply_of_the_cloud() {
-    for nth in 1..=proof().shape.nodes_by_pool().iter().map(|(_, nodes)| nodes.len()).sum() {
+    let servers: usize = proof().shape.nodes_by_pool().iter().map(|(_, nodes)| nodes.len()).sum();
+    for nth in windlass_tests::sample_unless_soaking(2, 1..=servers) {
         on_paused_time(async {
             let simulated = test_cluster();
             cloud(&simulated).lose_reply(nth);

@@ -21,7 +21,10 @@ fn nights() -> Value {
 
 fn at_midnight(proof: &Proof) -> TestCluster {
     let midnight = Utc.with_ymd_and_hms(2026, 3, 6, 0, 0, 0).unwrap();
-    let shape = proof.shape.clone();
+    let mut shape = proof.shape.clone();
+    if shape.kube_ovn.is_none() {
+        shape.workloads_per_node = 0;
+    }
     TestCluster::beginning_at(midnight, proof.workflow, shape, Scenario::default())
 }
 

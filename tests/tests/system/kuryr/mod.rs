@@ -17,7 +17,7 @@ use windlass_sim::openstack::{CloudKind, CloudObject, CloudOwner, OpenStack};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{KURYRNETWORKS, NETWORKS_CONFIG, NETWORKS_OPERATOR};
 use windlass_tests::migration::{assert_migrated_from_kuryr, from_kuryr};
-use windlass_tests::{Proof, RunOutcome, TestCluster, on_paused_time, proofs};
+use windlass_tests::{Proof, RunOutcome, TestCluster, on_paused_time, proofs, soaking};
 
 fn cloud(cluster: &TestCluster) -> &OpenStack {
     cluster.sim.openstack().expect("it stands on a cloud")
@@ -27,7 +27,14 @@ fn assert_migrated(cluster: &TestCluster) {
     assert_migrated_from_kuryr(&cluster.sim, cluster.cloud.as_ref().expect("it was looked at"));
 }
 
-proofs!(kuryr, from_kuryr(), |cluster, what| {
+/// Keeps the workloads, whose pods have Kuryr's ports and finalizers.
+fn quick_proof() -> Proof {
+    let mut proof = from_kuryr();
+    proof.shape.timing = from_kuryr().quick().shape.timing;
+    proof
+}
+
+proofs!(kuryr, quick_proof(), |cluster, what| {
     let then = cluster.cloud.as_ref().expect("it was looked at");
     assert_eq!(then.check_others(cloud(cluster)), Vec::new(), "{what}");
     let held: Vec<String> =
@@ -76,7 +83,7 @@ fn a_freeze_holds_up_the_rest_of_the_clean_up() {
 fn it_survives_the_loss_of_every_reply_of_the_cloud() {
     let run = |lost: Option<usize>| {
         on_paused_time(async {
-            let proof = from_kuryr();
+            let proof = quick_proof();
             let cluster = proof.cluster();
             cloud(&cluster).audit();
             if let Some(nth) = lost {
@@ -353,7 +360,8 @@ fn follow_up(cluster: &TestCluster) -> String {
 
 #[test]
 fn each_node_reboots_as_often_as_the_plan_says() {
-    for (nodes, count) in [("3+6", 9), ("3+60", 63)] {
+    let larger = if soaking() { ("3+60", 63) } else { ("3+12", 15) };
+    for (nodes, count) in [("3+6", 9), larger] {
         on_paused_time(async {
             let cluster =
                 cluster_with(|shape| *shape = shape.clone().with_nodes(nodes).expect("a shape"));

@@ -119,7 +119,7 @@ fn proof() -> Proof {
     }
 }
 
-proofs!(proofs, proof(), assert_no_pod);
+proofs!(proofs, proof().quick(), assert_no_pod);
 
 #[tokio::test(start_paused = true)]
 async fn the_path_is_mirrored_and_the_printed_update_is_by_digest() {

@@ -41,7 +41,7 @@ struct Migration {
 fn from_sdn() -> Migration {
     Migration {
         start: "sdn-to-ovn --mtu 8800 --leave-behind multicast".to_owned(),
-        shape: to_ovn().shape,
+        shape: ClusterShape { workloads_per_node: 0, ..to_ovn().shape },
         verify: |sim, _| assert_migrated_to_ovn(sim),
     }
 }

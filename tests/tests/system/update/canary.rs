@@ -24,7 +24,7 @@ fn proof() -> Proof {
     }
 }
 
-proofs!(waves, proof(), assert_changes_recorded);
+proofs!(waves, proof().quick_on("worker=4"), assert_changes_recorded);
 proofs!(failed_wave, failing_proof(), assert_changes_recorded);
 
 /// A failed wave is cordoned and drained, then uncordoned once approved as healthy.

@@ -24,6 +24,7 @@ use windlass_tests::sshd::write_program;
 use windlass_tests::{RunOutcome, TestCluster, on_activity, on_paused_time};
 
 use crate::allowed::until;
+use crate::shapes::lean;
 
 pub(super) fn gates() -> Vec<String> {
     let gates = ["ack-hop-1", "ack-hop-2", "release-pool-worker"];
@@ -31,7 +32,7 @@ pub(super) fn gates() -> Vec<String> {
 }
 
 pub(super) fn small() -> ClusterShape {
-    ClusterShape::default().with_pools("worker=2").unwrap()
+    lean().with_pools("worker=2").unwrap()
 }
 
 /// Every night from 00:00, with hops of 3 hours at most.

@@ -55,7 +55,7 @@ proofs!(with_settings, proof_with_settings().quick_on(POOLS), |_, _| ());
 
 proofs!(
     @tests one_hop,
-    cluster_update().quick_on(POOLS),
+    cluster_update().quick_on("worker=1,infra=1"),
     recover_from_every_fault(),
     repeat_every_activity(),
     fail_every_activity(|_, _| ()),
@@ -66,10 +66,10 @@ proofs!(
     overtake_every_wait()
 );
 
-// Three workers take two rounds. `with_settings` rejects the same gates.
+// Three workers take two rounds. `with_settings` rejects the same gates, and has a second pool.
 proofs!(
     @tests in_rounds,
-    cluster_update_in_rounds().quick_on("worker=3,infra=1"),
+    cluster_update_in_rounds().quick_on("worker=3"),
     recover_from_every_fault(),
     repeat_every_activity(),
     fail_every_activity(|_, _| ()),

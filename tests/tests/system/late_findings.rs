@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use windlass_activities::openshift::recheck::{Obstacle, Recheck, RecheckSubject};
 use windlass_engine::Event;
 use windlass_history::run::recheck::RecheckLog;
+use windlass_sim::hosted::shape::managed;
 use windlass_sim::ovn_central::KubeOvnShape;
 use windlass_sim::shape::OlmOperator;
 use windlass_sim::store::resources::{DEPLOYMENTS, MACHINECONFIGPOOLS};
@@ -176,11 +177,13 @@ fn add_member() -> Row {
 
 /// Every hosted workflow but the backup needs the HyperShift operator.
 fn hosted_rows() -> [Row; 9] {
-    let row = |workflow, mut input: Value, approvals, step, held| {
+    let row = |workflow: &'static str, mut input: Value, approvals, step, held| {
         input["terms"] = json!({"cluster": "clusters/shop", "windows": windows()});
+        let mut shape = crate::hosted::recheck::shape();
+        managed(&mut shape).second_management = workflow == "hosted-move";
         Row {
             workflow,
-            shape: crate::hosted::recheck::shape(),
+            shape,
             input,
             approvals,
             gate: None,

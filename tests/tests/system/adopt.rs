@@ -19,7 +19,7 @@ use windlass_sim::Rng;
 use windlass_sim::check::{ClusterBaseline, requested_targets};
 use windlass_sim::store::resources::LEASES;
 use windlass_tests::command::{CommandRun, TIMEOUT, output_of, printed, records};
-use windlass_tests::{Fixture, ServedCluster, seeds, windlass};
+use windlass_tests::{Fixture, ServedCluster, seeds, soaking, windlass};
 
 use crate::shapes::quick_with_seed;
 
@@ -31,6 +31,13 @@ const SPEED: f64 = 900.0;
 enum ReplicaLocation {
     Share,
     Cluster,
+}
+
+impl ReplicaLocation {
+    /// This location in `tests/run`, and both in the release check.
+    fn or_both_when_soaking(self) -> Vec<Self> {
+        if soaking() { vec![Self::Share, Self::Cluster] } else { vec![self] }
+    }
 }
 
 /// Two laptops, a shared replica, and the cluster.
@@ -212,9 +219,8 @@ async fn adoption_from_required_replica_resumes_without_repeating_steps() {
 /// Only the lease can prove such a replica complete.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn adoption_from_optional_replica_needs_manual_review_without_a_position() {
-    for (seed, mirror) in
-        seeds(1).flat_map(|seed| [(seed, ReplicaLocation::Share), (seed, ReplicaLocation::Cluster)])
-    {
+    let mirrors = ReplicaLocation::Cluster.or_both_when_soaking();
+    for (seed, mirror) in seeds(1).flat_map(|seed| mirrors.iter().map(move |it| (seed, *it))) {
         let laptops = TwoLaptops::new(seed, mirror).await;
         let run = laptops.first_laptop(&[]).await;
         assert!(!run.required, "seed {seed}");
@@ -330,7 +336,7 @@ fn assert_exit(output: &Output, code: i32, message: &str) {
 /// the run continues.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repaired_journal_behind_its_replica_must_adopt() {
-    for mirror in [ReplicaLocation::Share, ReplicaLocation::Cluster] {
+    for mirror in ReplicaLocation::Share.or_both_when_soaking() {
         let laptops = TwoLaptops::new(1, mirror).await;
         let run = laptops.first_laptop(&["--replica-required"]).await;
         let id = run.run.to_string();

@@ -13,6 +13,7 @@ use tempfile::TempDir;
 use windlass_sim::{FrozenCluster, SimClock, SimServer};
 use windlass_tests::clusters::{image, objects, successors};
 use windlass_tests::command::{isolated, output_of};
+use windlass_tests::soaking;
 
 /// A described cluster, an update of it, and the checks that block that update.
 const TABLE: [(&str, &[&str], &[&str]); 14] = [
@@ -158,6 +159,11 @@ async fn faults(
     }
     let snapshot = cluster.windlass(&["snapshot"]).await;
     ensure!(snapshot.status.success(), "snapshot: {}", String::from_utf8_lossy(&snapshot.stderr));
+    // This rehearsal is the most costly by far. In `tests/run`, the test
+    // `a_large_cluster_is_rehearsed_from_its_snapshot` covers a pool that rolls by a percentage.
+    if name == "large" && !soaking() {
+        return Ok(faults);
+    }
     let file = cluster.home.path().join("snapshot.yaml");
     std::fs::write(&file, snapshot.stdout)?;
     // The rehearsed cluster has an update service of its own, with other releases.

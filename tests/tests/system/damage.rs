@@ -14,7 +14,7 @@ use windlass_engine::journal::{
 };
 use windlass_engine::{AttemptHook, AttemptInfo, Before, Event, Record};
 use windlass_sim::Scenario;
-use windlass_tests::{TestCluster, on_paused_time};
+use windlass_tests::{TestCluster, on_paused_time, soaking};
 
 use crate::shapes::quick;
 
@@ -164,7 +164,8 @@ fn deleted_store_is_rebuilt_and_the_run_continues() {
 
 #[test]
 fn a_flipped_byte_in_the_store_changes_nothing() {
-    for share in [0, 1, 2, 3] {
+    let shares: &[usize] = if soaking() { &[0, 1, 2, 3] } else { &[0, 2] };
+    for &share in shares {
         check(&format!("every file of the store flipped at {share}/4"), false, |dir| {
             for file in files_below(&dir.join("store")) {
                 let length = usize::try_from(fs::metadata(&file).unwrap().len()).unwrap();
@@ -178,7 +179,8 @@ fn a_flipped_byte_in_the_store_changes_nothing() {
 
 #[test]
 fn truncated_log_resumes_from_the_remaining_records() {
-    for bytes in [1, 60, 333, 1_000, 4_000] {
+    let cuts: &[u64] = if soaking() { &[1, 60, 333, 1_000, 4_000] } else { &[1, 333, 4_000] };
+    for &bytes in cuts {
         // A crash can tear only the last record; anything more is data loss.
         let lossy = bytes > 400;
         let output = check(&format!("{bytes} bytes cut off the log"), lossy, |dir| {

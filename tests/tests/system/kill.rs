@@ -5,12 +5,9 @@
 use std::future::pending;
 
 use windlass_sim::Rng;
-use windlass_tests::{CliHarness, seeds};
+use windlass_tests::{CliHarness, seeds, soaking};
 
 use crate::shapes::quick_with_seed;
-
-/// Few enough for every test run.
-const TRIALS: u64 = 5;
 
 /// Simulated seconds per second: the update takes about three seconds.
 const SPEED: f64 = 1_600.0;
@@ -20,7 +17,7 @@ const MAX_KILLS: u64 = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_worker_resumes_and_nothing_is_doubled_or_lost() {
-    for seed in seeds(TRIALS) {
+    for seed in seeds(if soaking() { 5 } else { 2 }) {
         trial(seed).await;
     }
 }

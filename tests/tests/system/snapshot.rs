@@ -13,7 +13,7 @@ use windlass_sim::store::resources::{
 use windlass_sim::store::{ResourceType, Store};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::command::output_of;
-use windlass_tests::{Fixture, ServedCluster};
+use windlass_tests::{Fixture, ServedCluster, soaking};
 
 /// Must not appear in any file.
 const SECRET: &str = "hunter2-correct-horse";
@@ -162,7 +162,8 @@ async fn cluster_round_trips_through_its_snapshot() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
-    let mut shape = ClusterShape::default().with_nodes("3+59")?;
+    let size = if soaking() { "3+59" } else { "3+20" };
+    let mut shape = ClusterShape::default().with_nodes(size)?;
     shape.workloads_per_node = 2;
     shape.pools[0].max_unavailable = "10%".to_owned();
     let real = start(shape).await;

@@ -195,7 +195,7 @@ async fn resume_finishes_the_clusters_that_it_can_reach() {
 
 #[tokio::test(start_paused = true)]
 async fn each_cluster_keeps_its_own_required_mirror() {
-    let estate = Estate::shaped(3, &quick());
+    let estate = Estate::shaped(if windlass_tests::soaking() { 3 } else { 2 }, &quick());
     let runs = estate.start_all().await;
     let options = ServeOptions {
         replica: ReplicaOptions {

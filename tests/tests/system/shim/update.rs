@@ -9,7 +9,7 @@ use windlass_engine::{Event, Record};
 use windlass_sim::Rng;
 use windlass_tests::command::output_of;
 use windlass_tests::shim::{Disk, Fault, FaultKind, Shim, Unsynced, trace};
-use windlass_tests::{CliHarness, proving_all, seeds};
+use windlass_tests::{CliHarness, proving_all, seeds, soaking};
 
 use crate::shapes::quick_with_seed;
 
@@ -33,7 +33,8 @@ const LOG_CALLS: u64 = 90;
 /// Catches: the trace omits syncs of the journal's directory, which is then lost with its contents.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_update_survives_power_cuts_and_kills_at_any_call() {
-    stream::iter(seeds(6)).for_each_concurrent(AT_ONCE, crash_in_a_row).await;
+    let trials = if soaking() { 6 } else { 3 };
+    stream::iter(seeds(trials)).for_each_concurrent(AT_ONCE, crash_in_a_row).await;
 }
 
 async fn crash_in_a_row(seed: u64) {
@@ -62,7 +63,8 @@ async fn crash_in_a_row(seed: u64) {
 /// Every write, sync and truncation of the log; only a sample unless the proofs run every case.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_update_survives_a_kill_at_every_call_on_its_log() {
-    let some = seeds(2).map(|seed| 1 + Rng::new(seed).range(0..LOG_CALLS));
+    let trials = if soaking() { 2 } else { 1 };
+    let some = seeds(trials).map(|seed| 1 + Rng::new(seed).range(0..LOG_CALLS));
     let calls: Vec<u64> = if proving_all() { (1..=LOG_CALLS).collect() } else { some.collect() };
     let cases = calls
         .iter()

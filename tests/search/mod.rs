@@ -52,10 +52,7 @@ use story::Story;
 use tally::Tally;
 use windlass_apply::procedure::Procedure;
 use windlass_history::report::format::PushLine as _;
-use windlass_tests::seeds;
-
-/// The number of stories in `tests/run`.
-const SAMPLE: u64 = 40;
+use windlass_tests::{seeds, soaking};
 
 /// As much as the command's main thread has.
 const STACK: usize = 8 << 20;
@@ -163,7 +160,8 @@ fn no_story_breaks_the_rule() {
     let mut stories = 0;
     let mut disruptions = 0;
     let mut tally = Tally::default();
-    for seed in seeds(if limit.is_some() { 1 << 32 } else { SAMPLE }) {
+    let sample = if soaking() { 40 } else { 10 };
+    for seed in seeds(if limit.is_some() { 1 << 32 } else { sample }) {
         if limit.is_some_and(|limit| began.elapsed() > limit) {
             break;
         }

@@ -14,7 +14,7 @@ mod script;
 
 use std::collections::BTreeSet;
 
-use windlass_tests::{proving_all, seeds};
+use windlass_tests::{proving_all, seeds, soaking};
 
 use super::STACK;
 use cell::{Cell, No, OlderRun, Right, Way};
@@ -111,7 +111,21 @@ fn sample(shift: usize) -> Vec<Cell> {
     if sample.iter().all(|cell| cell.way != Way::StartDespiteFreeze) {
         sample.extend(runs.iter().find(|cell| cell.way == Way::StartDespiteFreeze));
     }
-    [sample, scripts].concat()
+    let sample = [sample, scripts].concat();
+    if soaking() { sample } else { half_of(&sample) }
+}
+
+/// Every second cell, those with an older run, and a cell for each row or column that these miss.
+fn half_of(cells: &[Cell]) -> Vec<Cell> {
+    let mut half: Vec<Cell> = cells.iter().step_by(2).copied().collect();
+    for cell in cells.iter().skip(1).step_by(2) {
+        let is_covered =
+            half.iter().any(|it| it.no == cell.no) && half.iter().any(|it| it.way == cell.way);
+        if cell.older.is_some() || !is_covered {
+            half.push(*cell);
+        }
+    }
+    half
 }
 
 #[test]

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::driver::WebDriver;
 use super::element::Element;
+use crate::seeds::soaking;
 use crate::served::try_until;
 
 /// Keys for [`Browser::press`], as WebDriver encodes them.
@@ -17,8 +18,8 @@ pub const ESCAPE: &str = "\u{e00c}";
 const HAS_ARRIVED: &str = "document.readyState == 'complete' && !document.querySelector('#onward')
     && !(document.querySelector('.login:not(:has(.refusal))') && localStorage.length)";
 
-/// Dropping it saves a screenshot under its name, also when the test fails. Declare the server
-/// first, so that it still runs then.
+/// Dropping it saves a screenshot under its name if the test fails or `WINDLASS_SOAK` is set.
+/// Declare the server first, so that it still runs then.
 pub struct Browser {
     driver: WebDriver,
     name: String,
@@ -157,7 +158,7 @@ impl Browser {
         entries.iter().filter_map(requested).collect()
     }
 
-    /// Saves `target/screenshots/NAME.png`.
+    /// Saves `target/screenshots/NAME.png` if `WINDLASS_SOAK` is set.
     pub fn screenshot(&self, name: &str) {
         if let Err(error) = self.try_screenshot(name) {
             panic!("no screenshot {name}: {error}");
@@ -165,6 +166,10 @@ impl Browser {
     }
 
     fn try_screenshot(&self, name: &str) -> Result<(), Box<dyn std::error::Error>> {
+        // Rendering without a GPU is costly, and no test reads the image.
+        if !soaking() && !std::thread::panicking() {
+            return Ok(());
+        }
         let png = BASE64.decode(string(&self.driver.get("/screenshot")?))?;
         let dir = crate::binary::profile_folder().with_file_name("screenshots");
         std::fs::create_dir_all(&dir)?;

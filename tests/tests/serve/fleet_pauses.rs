@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use windlass_engine::RunId;
-use windlass_tests::served::{Served, poll, team, try_until};
+use windlass_tests::served::{Served, poll, team, try_seldom};
 
 use crate::files::write;
 use crate::laptop::expect;
@@ -20,7 +20,7 @@ fn server_with_fleet() -> (Served, RunId, RunId) {
     server.simulate(1, &["--pools", "worker=2"]);
     team::serve(&mut server, "ana operator *\nben operator *\n", &[]);
     write(&server, "night.yaml", FLEET);
-    let fleet = try_until("the fleet to start", || {
+    let fleet = try_seldom("the fleet to start", || {
         let output = server.run(&["apply", "-f", "night.yaml", "--yes", "--detach"]);
         server.runs().first().copied().ok_or_else(|| format!("{output:?}"))
     });

@@ -11,7 +11,7 @@ use windlass_engine::view::RunView;
 use windlass_engine::{Event, RunId};
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::store::resources::{MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, POLICIES};
-use windlass_sim::{FaultScript, Sim, SimServer};
+use windlass_sim::{ClusterShape, FaultScript, Sim, SimServer};
 use windlass_tests::command::in_environment_of;
 use windlass_tests::served::{Daemon, Served, poll, try_until};
 use windlass_tests::{Fixture, serve};
@@ -32,11 +32,15 @@ struct Site {
 
 impl Site {
     fn new(speed: f64) -> Self {
+        Self::of(ClusterShape::default().with_nodes("3+2").expect("it is a valid size"), speed)
+    }
+
+    fn of(shape: ClusterShape, speed: f64) -> Self {
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         let runtime = runtime.worker_threads(1).enable_all().build().expect("a runtime");
         let mut laptop = Served::new();
         let (sim, server) = runtime.block_on(async {
-            let sim = Fixture::default().beginning_now().speed(speed).sim();
+            let sim = Fixture::of(shape).beginning_now().speed(speed).sim();
             let server = serve(&sim, &laptop.path("sim")).await;
             (sim, server)
         });
@@ -362,7 +366,7 @@ fn another_machine_finds_a_lost_run_and_takes_it_over() {
 
 #[test]
 fn without_a_replica_a_new_run_takes_over_what_the_lost_one_marked() {
-    let site = Site::new(6000.0);
+    let site = Site::of(ClusterShape::default(), 6000.0);
     let options = ["--replica", "none", "--enforce-pause", "--canary", "canary=20%"];
     let plan = [&["plan", "-o", "json"], &UPDATE[..], &options[2..]].concat();
     let plan: Value = serde_json::from_str(&site.laptop.succeed(&plan)).unwrap();

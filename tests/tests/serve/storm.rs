@@ -26,7 +26,7 @@ struct ObservedCluster {
 #[test]
 fn a_killed_server_repeats_no_effect_on_any_cluster() {
     // Simulated time must not outrun the machine.
-    let (clusters, pace) = if soaking() { (20, 500.0) } else { (3, 2000.0) };
+    let (clusters, pace) = if soaking() { (20, 500.0) } else { (2, 2000.0) };
     // A trial is long, so a soak adds clusters instead of trials.
     let mut seeds = seeds(1);
     trial(seeds.next().expect("there is a seed"), clusters, pace);

@@ -3,7 +3,7 @@
 use serde_json::json;
 use windlass_engine::Event;
 use windlass_tests::browser::Browser;
-use windlass_tests::served::{Served, poll, synthetic, team};
+use windlass_tests::served::{Served, synthetic, team, try_seldom};
 
 use super::support::{QUESTION, approvals, assert_clean, pages_of};
 
@@ -72,9 +72,9 @@ fn a_run_waits_until_someone_other_than_its_starter_approves() {
     browser.find("button", "Approve").click();
 
     // On a loaded machine it may be the gate that asks to try the update again.
-    let gate = poll("a gate", || {
+    let gate = try_seldom("a gate", || {
         let mut events = served.records(run).into_iter().map(|record| record.event);
-        events.find(|event| matches!(event, Event::GateOpened { .. }))
+        events.find(|event| matches!(event, Event::GateOpened { .. })).ok_or_else(String::new)
     });
     open_as(&browser, &served, "ana", "/");
     browser.await_text("ana started this run");

@@ -54,7 +54,7 @@ jobs:
   # It builds the tests, as .ci/run does, and runs a part of them.
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 240
     permissions:
       contents: read
     steps:

@@ -41,11 +41,11 @@ proofs!(offline, quick_proof(), assert_revert_pending_if_started);
 // Catches: the boot id is neither read on the host nor included in the request.
 proofs!(over_ssh, by_ssh(quick_proof()), [recover_from_every_fault]);
 
-/// The laptop returns after all requested reboots have happened. If it has left during the wait for
-/// health before the switch, that wait is long by then. So the run resumes the health checks, and
-/// pauses them again. The proofs of `offline` compare those writes.
-fn unattended() -> Proof {
-    let mut proof = quick_proof().away_for_hours(1);
+/// The laptop returns after all requested reboots have happened. If it has left during a wait between
+/// two disruptions, that wait is long by then. So the run resumes the health checks, and pauses them
+/// again. The proofs of `offline` and `rollback` compare those writes.
+pub(super) fn unattended(proof: Proof) -> Proof {
+    let mut proof = proof.away_for_hours(1);
     proof.hooks.effect = |effect| {
         let is_of_health_check = effect.contains("/machinehealthchecks/");
         (to_ovn().hooks.effect)(effect).filter(|_| !is_of_health_check)
@@ -53,7 +53,7 @@ fn unattended() -> Proof {
     proof
 }
 
-proofs!(an_hour_without_a_worker, unattended(), [crash_at_every_append]);
+proofs!(an_hour_without_a_worker, unattended(quick_proof()), [crash_at_every_append]);
 
 /// Requests the migration outside a run and waits for the rollout.
 async fn prepare_nodes_manually(cluster: &TestCluster) {

@@ -18,7 +18,7 @@ proofs!(@tests paused_rollback, to_sdn().quick_on("worker=1"), finish_in_a_pause
 proofs!(rollback, to_sdn().quick_on("worker=1"), assert_revert_pending_if_started);
 proofs!(
     an_hour_without_a_worker,
-    to_sdn().quick_on("worker=1").away_for_hours(1),
+    crate::network::migration::unattended(to_sdn().quick_on("worker=1")),
     [crash_at_every_append]
 );
 

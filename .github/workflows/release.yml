@@ -51,7 +51,7 @@ jobs:
           path: dist/
           if-no-files-found: error
 
-  # It builds the tests, as .ci/run does, and runs a part of them.
+  # It builds the tests, as .ci/run does, and runs them with more cases.
   check:
     runs-on: ubuntu-24.04
     timeout-minutes: 240

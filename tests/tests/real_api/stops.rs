@@ -31,7 +31,7 @@ const QUIET: Duration = Duration::from_mins(8);
 #[tokio::test]
 async fn a_freeze_by_oc_outlasts_a_kill_an_adoption_and_a_new_start() -> Result<()> {
     if !soaking() {
-        eprintln!("skipped: it takes two minutes, so only tests/soak runs it");
+        eprintln!("skipped: it takes two minutes, so it runs only with WINDLASS_SOAK");
         return Ok(());
     }
     if !has_programs()? {

@@ -105,7 +105,7 @@ async fn before_every_effect(leaving: LeavingMember) -> Result<()> {
     real.verify().await
 }
 
-/// The first four have each member state and each kind of crash.
+/// The first four have each member and each kind of crash that the table has.
 const CASES: [Case; 8] = [
     ("the leader of both, after every append", || {
         after_every_append(LeavingMember::LeaderOfBoth).boxed_local()

@@ -1,6 +1,6 @@
 //! One server drives several clusters, and is killed in the middle of their updates.
 //!
-//! `WINDLASS_SOAK` raises the number of clusters; `WINDLASS_SEED=N` repeats a trial.
+//! `WINDLASS_PROOFS=all` raises the number of clusters; `WINDLASS_SEED=N` repeats a trial.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use windlass_engine::{Event, Record, RunId};
 use windlass_sim::check::ClusterBaseline;
 use windlass_sim::{ClusterShape, Rng, Scenario, Sim, SimClock, SimServer};
 use windlass_tests::served::Served;
-use windlass_tests::{seeds, serve, soaking};
+use windlass_tests::{proving_all, seeds, serve};
 
 const HOPS: [&str; 2] = ["4.17.11", "4.18.5"];
 
@@ -26,7 +26,7 @@ struct ObservedCluster {
 #[test]
 fn a_killed_server_repeats_no_effect_on_any_cluster() {
     // Simulated time must not outrun the machine.
-    let (clusters, pace) = if soaking() { (20, 500.0) } else { (2, 2000.0) };
+    let (clusters, pace) = if proving_all() { (20, 500.0) } else { (3, 2000.0) };
     // A trial is long, so a soak adds clusters instead of trials.
     let mut seeds = seeds(1);
     trial(seeds.next().expect("there is a seed"), clusters, pace);

@@ -198,7 +198,7 @@ async fn migrations_and_hosted_runs_replay_wherever_they_were_left() {
         let reader = JournalReader::open(&dir).unwrap();
         let history: Vec<Record> =
             reader.records_of(reader.runs().runs[0].run).map(Result::unwrap).collect();
-        for length in windlass_tests::sample_unless_soaking(8, 1..history.len()) {
+        for length in 1..history.len() {
             let step = replay(history[..length].to_vec(), &registry);
             assert!(step.is_ok(), "{} after {length} events: {:?}", dir.display(), step.err());
         }

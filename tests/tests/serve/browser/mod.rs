@@ -1,4 +1,4 @@
-//! The page in Chromium. Each test leaves a screenshot in `target/screenshots/`.
+//! The page in Chromium. A test that fails leaves a screenshot in `target/screenshots/`.
 
 mod decisions;
 mod foreign;

@@ -14,7 +14,7 @@ use windlass_sim::shape::OlmOperator::{Anchor, Cargo, Crane, Dredger, Ferry};
 use windlass_sim::store::resources::SUBSCRIPTIONS;
 use windlass_sim::{AuditRecord, ClusterShape, Sim, SimClock};
 use windlass_tests::ledger::ledger_of;
-use windlass_tests::{CliHarness, Hooks, Proof, TestCluster, proofs, soaking};
+use windlass_tests::{CliHarness, Hooks, Proof, TestCluster, proofs};
 
 /// A chain, two that share their plans, one with a limit, and one with a channel for each release.
 fn shape() -> ClusterShape {
@@ -165,7 +165,7 @@ async fn one_command_does_it_all_over_several_nights_with_a_kill_at_every_write(
 
     let sim = harness.sim();
     let history = harness.records();
-    assert!(kills * writes_per_kill() > 40, "only {kills} kills");
+    assert!(kills > 40, "only {kills} kills");
     harness.verify("after the kills", &[]);
     assert_eq!(judge(sim, &ledger_of([&history])).violations, [""; 0]);
     assert_operators_followed(sim);
@@ -290,12 +290,7 @@ fn skip_to_the_evening(harness: &CliHarness) {
     harness.skip_to(clock.now() + TimeDelta::milliseconds(millis));
 }
 
-/// The release check kills the worker at every new write, and `tests/run` at every second one.
-fn writes_per_kill() -> usize {
-    if soaking() { 1 } else { 2 }
-}
-
-/// Kills the worker after new writes until the run has completed. Returns the number of kills.
+/// Each new write costs the worker its life. Returns the number of kills.
 async fn run_with_kills(harness: &CliHarness) -> usize {
     let mut has_slept = false;
     let cue = |_| {
@@ -305,14 +300,7 @@ async fn run_with_kills(harness: &CliHarness) -> usize {
         if is_off || is_day(harness) {
             skip_to_the_evening(harness);
         }
-        let before = writes(harness);
-        async move {
-            next_write(harness, before).await;
-            let must_sleep = !has_slept && hook_log(harness).contains("after hop-1");
-            if writes_per_kill() > 1 && !must_sleep {
-                next_write(harness, writes(harness)).await;
-            }
-        }
+        next_write(harness, writes(harness))
     };
     harness.run().complete_with_kills(cue).await
 }
